@@ -1,6 +1,7 @@
 // Each invariant's check fires when it is broken, and not before.
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Tests.Cluster;
+using PgRaft.Consensus.Tests.Loop;
 using Xunit;
 
 namespace PgRaft.Consensus.Tests;
@@ -30,10 +31,10 @@ public sealed class InvariantTests
     [Fact]
     public void WhoWinsATermThatAnotherLeadsDoesNotLeadIt()
     {
-        var view = new LeaderView(1, 1000, TimeProvider.System);
-        view.LeaderSeen(5, 2);
-        Breaks("election safety", () => view.Elected(new LeaderTerm(5, CancellationToken.None)));
-        Assert.Null(view.LeaderTerm);
+        var node = new DrivenState();
+        node.Post(new LeaderHeard(5, 2, 0));
+        Breaks("election safety", () => node.Lead(5));
+        Assert.Null(node.View.LeaderTerm);
     }
 
     [Fact]

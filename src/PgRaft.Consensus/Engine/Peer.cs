@@ -19,7 +19,6 @@ internal sealed class Peer : IAsyncDisposable
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(8);
     private static readonly TimeSpan MendTimeout = TimeSpan.FromSeconds(5);
     private readonly ConnectionHealth _health;
-    private readonly int _saidBefore;
     private readonly CancellationTokenSource _closed = new();
     private int _mending;
 
@@ -31,14 +30,10 @@ internal sealed class Peer : IAsyncDisposable
     /// <param name="heard">Told what it says of itself.</param>
     /// <param name="meters">Told of the bytes that pass.</param>
     /// <param name="security">With whom its connections may go on.</param>
-    /// <param name="saidBefore">Its election timeout as it said it at another address; 0 = not
-    /// known.</param>
     public Peer(
         MemberAddress address, Func<ChannelKind, Hello> hello, PeerContact contact, ILogger logger,
-        Action<Hello>? heard = null, NodeMeters? meters = null, int saidBefore = 0,
-        PeerSecurity? security = null)
+        Action<Hello>? heard = null, NodeMeters? meters = null, PeerSecurity? security = null)
     {
-        _saidBefore = saidBefore;
         Meters = meters ??= new NodeMeters();
         Contact = contact;
         Address = address;
@@ -79,12 +74,10 @@ internal sealed class Peer : IAsyncDisposable
 
     /// <summary>How long it keeps faith with a leader, as far as known; 0 = not yet.</summary>
     /// <remarks>The shortest it has said: a connection that was not made anew since the peer was
-    /// restarted with a shorter one still has the old. Before the first hello at a new address it
-    /// is what was said at the old one, because <see cref="Contact"/> is of there.</remarks>
+    /// restarted with a shorter one still has the old.</remarks>
     public int ElectionTimeoutMs => Shortest(
         Consensus.PeerElectionTimeoutMs,
-        Shortest(Snapshot.PeerElectionTimeoutMs, Client.PeerElectionTimeoutMs))
-        is > 0 and var said ? said : _saidBefore;
+        Shortest(Snapshot.PeerElectionTimeoutMs, Client.PeerElectionTimeoutMs));
 
     /// <summary>The connection for a client's request of so many bytes: a long one has another, so
     /// that the rest need not wait until it has been sent.</summary>

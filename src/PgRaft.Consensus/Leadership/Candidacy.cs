@@ -5,6 +5,7 @@
 // Threading: any thread. Failure: none.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Requests;
@@ -13,8 +14,8 @@ namespace PgRaft.Consensus.Leadership;
 
 /// <summary>This node as a candidate.</summary>
 internal sealed partial class Candidacy(
-    NodeOptions options, EngineLog log, LeaderView view, ActiveConfiguration active,
-    CurrentEngine engine, EngineFollowing following, VoteLockout lockout, LeaderConsent consent,
+    NodeOptions options, EngineLog log, ConsensusLoop loop, ActiveConfiguration active,
+    CurrentEngine engine, EngineFollowing following, VoteLockout lockout,
     DiskWatch disk, LeadershipHistory history, ILogger logger)
     : IElectionHost
 {
@@ -22,9 +23,6 @@ internal sealed partial class Candidacy(
 
     // Whether the log has said that no leader is heard of.
     private int _saidTimeout;
-
-    /// <summary>Raised when a peer was asked for its vote, and has answered or not.</summary>
-    public event Action? Balloted;
 
     /// <summary>Raised with the index of a configuration in which this node is no member, as a peer
     /// says, and with that peer's id. The configuration may be an old one.</summary>
@@ -42,7 +40,8 @@ internal sealed partial class Candidacy(
     private int SelfId => options.Self.NodeId;
 
     // The leader of the term, or of the one before, wants it.
-    private bool MayCampaignEarly => consent.IsOf(log.Term) || consent.IsOf(log.Term - 1);
+    private bool MayCampaignEarly =>
+        loop.View.HasConsentOf(log.Term) || loop.View.HasConsentOf(log.Term - 1);
 
     // Hazard 8: its own vote is one of those that a leader counts on. The engine waits for the
     // present timeout, and knows nothing of what was promised before a start.
@@ -50,9 +49,9 @@ internal sealed partial class Candidacy(
         || (active.Members.Count > 1 && lockout.IsActive);
 
     /// <inheritdoc/>
-    public bool MayStandEarly(long term) => consent.IsOf(term);
+    public bool MayStandEarly(long term) => loop.View.HasConsentOf(term);
 
-    void IElectionHost.Balloted() => Balloted?.Invoke();
+    void IElectionHost.Balloted() => loop.Post(new VoteRequestEnded(log.Term));
 
     void IElectionHost.ToldRemoved(long configurationIndex, int teller) =>
         ToldRemoved?.Invoke(configurationIndex, teller);
@@ -76,19 +75,21 @@ internal sealed partial class Candidacy(
     /// <summary>Notices by the log that this node stands: it has voted for itself.</summary>
     public void LookAtVote()
     {
-        if (log.VotedFor == SelfId && view.LeaderTerm is null && view.LeaderOf(log.Term) == 0)
+        long term = log.Term;
+        var view = loop.View;
+        if (log.HasVoted(term, SelfId) && view.LeaderTerm is null && view.LeaderOf(term) == 0)
         {
-            history.Expect(consent.IsOf(log.Term - 1)
+            history.Expect(view.HasConsentOf(term - 1)
                 ? "the leader handed over to this node"
                 : "heard from no leader within the election timeout");
-            view.Standing(true);
+            loop.Post(new CandidacyChanged(term, IsCandidate: true));
         }
     }
 
     // Once until a leader is known again: without a majority a voter tries for ever.
     private void SayElectionTimeout()
     {
-        if (StandsBecauseAsked() || view.LeaderTerm is not null
+        if (StandsBecauseAsked() || loop.View.LeaderTerm is not null
             || active.Members.Count == 1 || Interlocked.Exchange(ref _saidTimeout, 1) != 0)
         {
             return;
@@ -102,7 +103,8 @@ internal sealed partial class Candidacy(
     private bool StandsBecauseAsked()
     {
         long term = log.Term;
-        return consent.IsOf(term) || (consent.IsOf(term - 1) && view.LeaderOf(term) == 0);
+        var view = loop.View;
+        return view.HasConsentOf(term) || (view.HasConsentOf(term - 1) && view.LeaderOf(term) == 0);
     }
 
     [LoggerMessage(114, LogLevel.Warning,

@@ -5,6 +5,7 @@
 // Threading: any thread. Failure: a broken invariant or a storage error ends the node.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Requests;
@@ -13,8 +14,8 @@ namespace PgRaft.Consensus.Leadership;
 
 /// <summary>Elections that do not wait for the election timeout.</summary>
 internal sealed partial class EarlyCampaign(
-    NodeOptions options, EngineLog log, LeaderView view, ActiveConfiguration active,
-    CurrentEngine engine, LeaderConsent consent, DiskWatch disk, RequestTurn turn,
+    NodeOptions options, EngineLog log, ConsensusLoop loop, ActiveConfiguration active,
+    CurrentEngine engine, DiskWatch disk, RequestTurn turn,
     NodeLifetime life, ILogger logger)
 {
     /// <summary>Ends when the election that was begun for a leader has begun, or did not.</summary>
@@ -27,7 +28,7 @@ internal sealed partial class EarlyCampaign(
     /// <returns>Whether it will: the other leads that term, and this node has its log.</returns>
     public bool TryBegin(long term, int leaderId, long lastIndex)
     {
-        if (term != log.Term || leaderId != view.LeaderOf(term) || !IsReady(lastIndex))
+        if (term != log.Term || leaderId != loop.View.LeaderOf(term) || !IsReady(lastIndex))
         {
             return false;
         }
@@ -41,7 +42,7 @@ internal sealed partial class EarlyCampaign(
     /// returns once the election has begun, or did not.</summary>
     public async Task StandAsync(long term)
     {
-        consent.Take(term);
+        loop.Post(new ConsentReceived(term));
         await turn.EnterAsync(life.Stopping).ConfigureAwait(false);
         try
         {

@@ -3,6 +3,7 @@
 // Threading: any thread. Failure: none.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 
@@ -10,7 +11,7 @@ namespace PgRaft.Consensus.Leadership;
 
 /// <summary>Ends this node's leadership, whoever has found that it is over.</summary>
 internal sealed partial class LeadershipEnd(
-    NodeOptions options, EngineLog log, LeaderView view, LeaseKeeper leases,
+    NodeOptions options, EngineLog log, ConsensusLoop loop,
     ActiveConfiguration active, OtherMembers others, Proposals proposals,
     LeadershipHistory history, NodeLifetime life, ILogger logger)
 {
@@ -34,7 +35,7 @@ internal sealed partial class LeadershipEnd(
     /// <summary>Notices that a later term has begun, which the engine may not know yet.</summary>
     public void LookForLaterTerm()
     {
-        if (view.LeaderTerm is { } leaderTerm && log.Term > leaderTerm.Term)
+        if (loop.View.LeaderTerm is { } leaderTerm && log.Term > leaderTerm.Term)
         {
             FindCause(leaderTerm);
         }
@@ -45,14 +46,13 @@ internal sealed partial class LeadershipEnd(
 
     private void Depose(LeaderTerm leaderTerm)
     {
-        leases.End();
-        view.Deposed(leaderTerm);
+        loop.Post(new LeadershipEnded(leaderTerm));
         proposals.LookAgain();
     }
 
     private void FindCause(LeaderTerm leaderTerm)
     {
-        if (view.LeaderTerm != leaderTerm)
+        if (loop.View.LeaderTerm != leaderTerm)
         {
             return;
         }
@@ -61,7 +61,7 @@ internal sealed partial class LeadershipEnd(
         {
             Expect("the node stops");
         }
-        else if (leases.CededTerm == leaderTerm.Term)
+        else if (loop.View.CededTerm == leaderTerm.Term)
         {
             // The engine may step down before the term of who was let stand is in the log.
             Expect("this node gave up leadership to hand it over");

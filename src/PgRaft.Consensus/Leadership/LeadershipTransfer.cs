@@ -5,7 +5,7 @@
 // lease rests on that, and a handover must not take so long. So the leader tells the other to
 // campaign early, and the voters accept it (VoteRequests.IsTransferElection). That permission may
 // be used at any later time: by a message that was delayed, or twice. Therefore the lease of this
-// term is given up for good before the permission leaves (LeaderLease.Cede,
+// term is given up for good before the permission leaves (LeaseCeded,
 // Invariants.LeaseBeforeConsent). If the permission is not used, this node campaigns itself, and
 // leads in a later term.
 //
@@ -23,6 +23,7 @@
 using System.Diagnostics;
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Transport;
@@ -32,9 +33,9 @@ namespace PgRaft.Consensus.Leadership;
 
 /// <summary>Hands leadership to another member.</summary>
 internal sealed partial class LeadershipTransfer(
-    NodeOptions options, LeaderView view, EngineLog log, OtherMembers others,
+    NodeOptions options, ConsensusLoop loop, EngineLog log, OtherMembers others,
     Proposals proposals, CatchUp catchUp, ChangeTurn turn, LeaderClient leaderClient,
-    LeaseKeeper leases, EarlyCampaign campaign, Resignation resignation, NodeLifetime life,
+    EarlyCampaign campaign, Resignation resignation, NodeLifetime life,
     ILogger logger)
 {
     // An election timeout may be a minute, and the worker must end in five seconds.
@@ -59,7 +60,7 @@ internal sealed partial class LeadershipTransfer(
     /// <param name="token">Ends the waiting.</param>
     public async Task ToAsync(int targetId, CancellationToken token)
     {
-        var leaderTerm = view.LeaderTerm ?? throw leaderClient.NotLeader();
+        var leaderTerm = loop.View.LeaderTerm ?? throw leaderClient.NotLeader();
         var target = targetId == 0 ? BestTarget(leaderTerm.Term) : FindTarget(targetId);
         int leader = await HandOverAsync(leaderTerm, target, Otherwise.LeadOn, token)
             .ConfigureAwait(false);
@@ -72,7 +73,7 @@ internal sealed partial class LeadershipTransfer(
     /// <summary>This node is about to stop: another takes over, if one can.</summary>
     public async Task BeforeStopAsync()
     {
-        if (view.LeaderTerm is not { } leaderTerm || others.InUse.Length == 0)
+        if (loop.View.LeaderTerm is not { } leaderTerm || others.InUse.Length == 0)
         {
             return;
         }
@@ -111,7 +112,8 @@ internal sealed partial class LeadershipTransfer(
     {
         var remotes = others.InUse;
         return remotes.Where(r => Answers(r.Peer.Contact) && !r.Peer.Contact.Failing)
-            .MaxBy(r => (r.Peer.Contact.MatchIndex(term), r.Peer.Contact.LastAnswer))
+            .MaxBy(r =>
+                (loop.ProgressOf(r.Address.NodeId, term).MatchIndex, r.Peer.Contact.LastAnswer))
             ?? throw new PgraftException(
                 StatusCode.WrongState,
                 remotes.Length == 0 ? "there is no other member" : "no other member answers", null,
@@ -239,7 +241,10 @@ internal sealed partial class LeadershipTransfer(
     private async Task<bool> SendTimeoutNowAsync(
         long term, RemoteMember target, CancellationToken deadline)
     {
-        leases.Cede(term);
+        loop.Post(new LeaseCeded(term));
+        var ceded = loop.View;
+        Invariants.LeaseBeforeConsent(
+            term, ceded.CededTerm, ceded.Leads(term) ? ceded.LeaseDeadlineNs : 0);
         try
         {
             var request = new FrameWriter().Int64(term).Int64(log.Records.LastIndex);
@@ -260,7 +265,7 @@ internal sealed partial class LeadershipTransfer(
     // decide. When this node does not lead any more, an election is under way already.
     private async Task OnTransferTimedOutAsync(LeaderTerm leaderTerm, Otherwise otherwise)
     {
-        if (view.LeaderTerm != leaderTerm)
+        if (loop.View.LeaderTerm != leaderTerm)
         {
             return;
         }
@@ -280,14 +285,14 @@ internal sealed partial class LeadershipTransfer(
     {
         while (!token.IsCancellationRequested)
         {
-            long seen = view.Version;
-            if (view.LeaderAfter(term) is not 0 and int leader
+            var changed = loop.NextChange();
+            if (loop.View.LeaderAfter(term) is not 0 and int leader
                 && log.TermAt(log.CommitIndex) > term)
             {
                 return leader;
             }
 
-            await view.WaitChangeAsync(seen, token)
+            await changed.WaitAsync(token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
@@ -305,7 +310,7 @@ internal sealed partial class LeadershipTransfer(
     {
         int id = target.Address.NodeId;
         var contact = target.Peer.Contact;
-        long lag = log.Records.LastIndex - contact.MatchIndex(log.Term);
+        long lag = log.Records.LastIndex - loop.ProgressOf(id, log.Term).MatchIndex;
         return new PgraftException(
             StatusCode.NotDone,
             $"leadership was not transferred: node {id} did not catch up in time",

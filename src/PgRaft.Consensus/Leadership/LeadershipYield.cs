@@ -1,6 +1,6 @@
 // Giving up leadership to whoever can take it, because an operator wants this node to follow.
 // Threading: any thread. Failure: as IRaftNode says.
-using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 using PgRaft.Core;
@@ -9,13 +9,13 @@ namespace PgRaft.Consensus.Leadership;
 
 /// <summary>Makes this leader a follower.</summary>
 internal sealed class LeadershipYield(
-    int selfId, EngineLog log, LeaderView view, ChangeTurn turn, MajorityCheck majority,
+    int selfId, ConsensusLoop loop, ChangeTurn turn, MajorityCheck majority,
     LeadershipTransfer transfer, LeadershipEnd end, Resignation resignation, LeaderClient leader)
 {
     /// <summary>As <see cref="IRaftNode.YieldLeadershipAsync"/>.</summary>
     public async Task<int> YieldAsync(CancellationToken token)
     {
-        var leaderTerm = view.LeaderTerm ?? throw leader.NotLeader();
+        var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
         turn.RequireNoChange();
         await majority.RequireWithoutAsync(selfId, leaderTerm, token).ConfigureAwait(false);
 
@@ -41,14 +41,14 @@ internal sealed class LeadershipYield(
         {
             while (true)
             {
-                long seen = view.Version;
-                int next = view.Current(log.Term, out _);
+                var changed = loop.NextChange();
+                int next = loop.LeaderId;
                 if (next != 0 && next != selfId)
                 {
                     return next;
                 }
 
-                await view.WaitChangeAsync(seen, token).ConfigureAwait(false);
+                await changed.WaitAsync(token).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException)

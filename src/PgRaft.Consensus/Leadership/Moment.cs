@@ -5,6 +5,8 @@
 // busy machine likes: every time that is worked out from such a pair would be late by that. So the
 // wall clock is read between two looks at the other, and again if those lie apart.
 // Threading: pure function. Failure: none; on a machine that is that busy, the best of some tries.
+using System.Diagnostics;
+
 namespace PgRaft.Consensus.Leadership;
 
 /// <summary>A moment on both clocks.</summary>
@@ -13,7 +15,12 @@ namespace PgRaft.Consensus.Leadership;
 public readonly record struct Moment(long Timestamp, DateTimeOffset Wall)
 {
     private const int MaxTries = 4;
+    private static readonly long NsPerTick = 1_000_000_000 / Stopwatch.Frequency;
     private static readonly TimeSpan Near = TimeSpan.FromMicroseconds(20);
+
+    /// <summary>Ticks of a node's clock as nanoseconds. The largest stays the largest.</summary>
+    public static long ToNs(long timestamp) =>
+        timestamp == long.MaxValue ? timestamp : timestamp * NsPerTick;
 
     /// <summary>Now.</summary>
     public static Moment Of(TimeProvider clock)

@@ -9,16 +9,16 @@
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Metrics;
 using PgRaft.Consensus.Node;
-using PgRaft.Consensus.Replication;
 
 namespace PgRaft.Consensus.Leadership;
 
 /// <summary>The terms that this node wins.</summary>
 internal sealed partial class OwnLeadership(
-    int selfId, EngineLog log, Applier applier, ReplicationLoop replication, LeaderView view,
-    LeaseKeeper leases, Resignation resignation, LeadershipEnd end, NodeMeters meters,
+    int selfId, EngineLog log, Applier applier, ConsensusLoop loop,
+    Resignation resignation, LeadershipEnd end, NodeMeters meters,
     NodeLifetime life, ILogger logger)
 {
     private Won? _won;
@@ -48,7 +48,7 @@ internal sealed partial class OwnLeadership(
         var ends = new CancellationTokenSource();
         var leaderTerm = new LeaderTerm(term, ends.Token);
         Volatile.Write(ref _won, new Won(term, ends));
-        replication.Lead(term);
+        loop.Post(new ElectionWon(term));
         _serving = Task.WhenAll(_serving, ServeAsync(leaderTerm, first));
         GiveUpIfOvertaken();
     }
@@ -75,7 +75,7 @@ internal sealed partial class OwnLeadership(
         if (Interlocked.Exchange(ref _won, null) is { } won)
         {
             won.Ends.Cancel();
-            replication.Follow();
+            loop.Post(new SteppedDown());
         }
     }
 
@@ -104,8 +104,11 @@ internal sealed partial class OwnLeadership(
     private async Task LeadAsync(LeaderTerm leaderTerm)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        leases.Begin(leaderTerm.Term);
-        view.Elected(leaderTerm);
+        if (!loop.Post(new LeadershipBegan(leaderTerm)))
+        {
+            return;
+        }
+
         meters.ElectionsWon.Increment();
         using var registration = leaderTerm.Ended.UnsafeRegister(
             _ =>
@@ -114,10 +117,9 @@ internal sealed partial class OwnLeadership(
                 ended.TrySetResult();
             },
             null);
-        leases.Renew(leaderTerm.Term);
 
         // The others learn that the first entry is committed, and that requests will be served.
-        replication.Ask();
+        loop.Post(new HeartbeatRequested());
         LogElected(logger, selfId, leaderTerm.Term);
         await ended.Task.ConfigureAwait(false);
         meters.LeadershipsLost.Increment();

@@ -2,13 +2,14 @@
 // Threading: any thread. Failure: none.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 
 namespace PgRaft.Consensus.Leadership;
 
 /// <summary>What this node is.</summary>
 internal sealed partial class OwnRole(
-    int selfId, EngineLog log, LeaderView view, ActiveConfiguration active,
+    int selfId, EngineLog log, ConsensusLoop loop, ActiveConfiguration active,
     OwnMembership membership, LeadershipHistory history, ILogger logger)
 {
     /// <summary>Raised when another leader is known than before, with whether it is another node;
@@ -16,24 +17,14 @@ internal sealed partial class OwnRole(
     public event Action<bool>? LeaderChanged;
 
     /// <summary>The leader that this node follows or is; 0 = none known.</summary>
-    public int LeaderId => LeaderOf(log.Term, out _);
+    public int LeaderId => LeaderOf(log.Term, loop.View);
 
-    /// <summary>As <see cref="LeaderView.Current"/>. A removed node follows nobody.</summary>
-    public int LeaderOf(long term, out long deadlineNs)
-    {
-        int leaderId = view.Current(term, out deadlineNs);
-        if (membership.RemovedIndex == 0)
-        {
-            return leaderId;
-        }
+    /// <summary>The leader of a term while it is in contact. A removed node has none.</summary>
+    public int LeaderOf(long term, ConsensusView view) =>
+        membership.RemovedIndex == 0 ? view.LeaderAt(term, loop.NowNs) : 0;
 
-        deadlineNs = 0;
-        return 0;
-    }
-
-    /// <summary>This node's role.</summary>
-    /// <param name="leads">Whether it leads the present term.</param>
-    public NodeRole Now(bool leads)
+    /// <summary>This node's role in its current term.</summary>
+    public NodeRole In(long term, ConsensusView view)
     {
         var members = active.Members;
         if (members.IsEmpty)
@@ -46,7 +37,7 @@ internal sealed partial class OwnRole(
             return NodeRole.Passive;
         }
 
-        return leads ? NodeRole.Leader
+        return view.Leads(term) ? NodeRole.Leader
             : view.IsCandidate ? NodeRole.Candidate
             : NodeRole.Follower;
     }
@@ -57,7 +48,8 @@ internal sealed partial class OwnRole(
         bool isOtherLeader = history.Note(() =>
         {
             long term = log.Term;
-            return (Now(view.Leads(term)), term, LeaderOf(term, out _));
+            var view = loop.View;
+            return (In(term, view), term, LeaderOf(term, view));
         });
         if (!isOtherLeader)
         {

@@ -1,4 +1,4 @@
-// When a peer last answered, and what of this leadership it has.
+// When a peer last answered, and how fast. How much of the log it has is in its Progress.
 // Threading: one writer per field, any reader. Failure: none.
 namespace PgRaft.Consensus.Leadership;
 
@@ -8,10 +8,6 @@ namespace PgRaft.Consensus.Leadership;
 internal sealed class PeerContact(TimeProvider clock, TimeSpan lately)
 {
     private long _lastAnswer;
-    private long _matchIndex;
-    private long _matchTerm;
-    private long _acknowledgedSend;
-    private long _acknowledgedTerm;
     private int _sendingSnapshot;
     private long _snapshotSentBytes;
     private long _snapshotBytes;
@@ -49,11 +45,6 @@ internal sealed class PeerContact(TimeProvider clock, TimeSpan lately)
     /// <summary>Whether the newest attempt failed after the newest answer.</summary>
     public bool Failing => Presence.FailedAt > LastAnswer;
 
-    /// <summary>Whether the newest attempt failed, after the newest answer and within a time.
-    /// </summary>
-    public bool FailedWithin(TimeSpan time) =>
-        Failing && clock.GetElapsedTime(Presence.FailedAt) < time;
-
     /// <summary>The peer answered something.</summary>
     public void Answered()
     {
@@ -64,32 +55,10 @@ internal sealed class PeerContact(TimeProvider clock, TimeSpan lately)
     /// <summary>The peer did not answer.</summary>
     public void AttemptFailed() => Presence.Failed();
 
-    /// <summary>The peer accepted this node as leader of a term, asked at a time.</summary>
-    public void Acknowledged(long term, long sentAt)
+    /// <summary>The peer's log matches, and the consensus loop knows how far.</summary>
+    /// <param name="isMore">Whether it has taken entries.</param>
+    public void Matched(bool isMore)
     {
-        if (Volatile.Read(ref _acknowledgedTerm) != term)
-        {
-            Volatile.Write(ref _acknowledgedSend, 0);
-            Volatile.Write(ref _acknowledgedTerm, term);
-        }
-
-        long newest = Math.Max(sentAt, Volatile.Read(ref _acknowledgedSend));
-        Volatile.Write(ref _acknowledgedSend, newest);
-    }
-
-    /// <summary>
-    /// Send time of the newest request of <paramref name="term"/> that was accepted; 0 = none.
-    /// </summary>
-    public long AcknowledgedAt(long term) =>
-        Volatile.Read(ref _acknowledgedTerm) == term ? Volatile.Read(ref _acknowledgedSend) : 0;
-
-    /// <summary>The peer has everything up to an index, durably.</summary>
-    public void Matched(long term, long index)
-    {
-        bool isMore = index > MatchIndex(term);
-        Volatile.Write(ref _matchIndex, index);
-        Volatile.Write(ref _matchTerm, term);
-
         // A full fence: whoever begins to wait after this sees the new index.
         Interlocked.Exchange(ref _nextMatch, null)?.TrySetResult();
         if (isMore)
@@ -114,10 +83,6 @@ internal sealed class PeerContact(TimeProvider clock, TimeSpan lately)
         Volatile.Write(ref _snapshotSentBytes, sentBytes);
         Advanced?.Invoke();
     }
-
-    /// <summary>Highest index known durable there in <paramref name="term"/>; 0 = none.</summary>
-    public long MatchIndex(long term) =>
-        Volatile.Read(ref _matchTerm) == term ? Volatile.Read(ref _matchIndex) : 0;
 
     /// <summary>Whether the peer answered within a time.</summary>
     public bool HeardWithin(TimeSpan time) =>

@@ -5,13 +5,14 @@
 // Threading: any thread. Failure: as the node.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Node;
 
 namespace PgRaft.Consensus.Leadership;
 
 /// <summary>Makes the engine step down.</summary>
 internal sealed partial class Resignation(
-    NodeOptions options, EngineLog log, CurrentEngine engine, LeaderView view, LeaseKeeper leases,
+    NodeOptions options, EngineLog log, CurrentEngine engine, ConsensusLoop loop,
     DiskWatch disk, Candidacy candidacy, LeadershipEnd end, NodeLifetime life, ILogger logger)
 {
     private long _givenUpTerm;
@@ -24,16 +25,12 @@ internal sealed partial class Resignation(
         await engine.Value.StepDownAsync(CancellationToken.None).ConfigureAwait(false);
     }
 
-    /// <summary>A majority has accepted this node as its leader.</summary>
-    public void Confirmed(long term)
+    /// <summary>A majority follows this node in a term: it gives up if its disk hangs.</summary>
+    public void CheckDisk(long term)
     {
         if (disk.IsStalled)
         {
             GiveUpForDisk(term);
-        }
-        else
-        {
-            leases.Renew(term);
         }
     }
 
@@ -61,12 +58,12 @@ internal sealed partial class Resignation(
     }
 
     // The later term waits for the disk. No majority follows this node by then, whose
-    // answers are the occasion to look at the disk otherwise (Confirmed).
+    // answers are the occasion to look at the disk otherwise (CheckDisk).
     private async Task GiveUpIfDiskStallsAsync(long term, Task ending)
     {
         var pause = TimeSpan.FromMilliseconds(options.ElectionTimeoutMs);
         while (await Task.WhenAny(ending, Task.Delay(pause)) // a timer
-            .ConfigureAwait(false) != ending && view.LeaderTerm?.Term == term)
+            .ConfigureAwait(false) != ending && loop.View.LeaderTerm?.Term == term)
         {
             if (disk.IsStalled)
             {
@@ -82,7 +79,7 @@ internal sealed partial class Resignation(
             return;
         }
 
-        if (view.LeaderTerm is { } leaderTerm)
+        if (loop.View.LeaderTerm is { } leaderTerm)
         {
             end.Depose(leaderTerm, "the disk of this node is stalled");
         }

@@ -2,7 +2,7 @@
 // join, reaches the other members, and has the log.
 // Threading: during a change of members. Failure: PgraftException; nothing has changed then.
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Membership;
@@ -10,7 +10,7 @@ namespace PgRaft.Consensus.Membership;
 /// <summary>What comes before a node is made a member.</summary>
 internal sealed class Admission(
     NodeOptions options, EngineLog log, ConfigurationHistory configurations,
-    MembershipKeeper membership, OtherMembers others, CatchUp catchUp)
+    MembershipKeeper membership, OtherMembers others, ConsensusLoop loop, CatchUp catchUp)
 {
     /// <summary>Waits until the node has nearly everything, so that it holds up nobody when it
     /// counts.</summary>
@@ -73,7 +73,8 @@ internal sealed class Admission(
             progress?.Report(new JoinProgress(
                 isSent ? JoinStage.Committing
                     : contact.SendingSnapshot ? JoinStage.Snapshot : JoinStage.CatchingUp,
-                contact.MatchIndex(term), log.Records.LastIndex, sent, total));
+                loop.ProgressOf(candidate.Address.NodeId, term).MatchIndex, log.Records.LastIndex,
+                sent, total));
         };
     }
 }

@@ -3,12 +3,12 @@
 // Threading: any thread. Failure: cancellation only.
 using System.Diagnostics;
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Replication;
+using PgRaft.Consensus.Loop;
 
 namespace PgRaft.Consensus.Membership;
 
 /// <summary>Waits for a member's log.</summary>
-internal sealed class CatchUp(NodeOptions options, EngineLog log, ReplicationLoop replication)
+internal sealed class CatchUp(NodeOptions options, EngineLog log, ConsensusLoop loop)
 {
     /// <summary>How long writes may wait for the last entries.</summary>
     public TimeSpan Patience { get; } = options.ElectionTimeout / 2;
@@ -17,13 +17,13 @@ internal sealed class CatchUp(NodeOptions options, EngineLog log, ReplicationLoo
     /// <remarks><i>Source</i>: Ongaro 2014 §4.2.1, rounds of catching up.</remarks>
     public async Task NearlyAsync(long term, RemoteMember target, CancellationToken token)
     {
-        var contact = target.Peer.Contact;
+        var (nodeId, contact) = (target.Address.NodeId, target.Peer.Contact);
         long start;
         do
         {
             start = Stopwatch.GetTimestamp();
             long last = log.Records.LastIndex;
-            for (var next = contact.NextMatch(); contact.MatchIndex(term) < last;
+            for (var next = contact.NextMatch(); loop.ProgressOf(nodeId, term).MatchIndex < last;
                 next = contact.NextMatch())
             {
                 await next.WaitAsync(token).ConfigureAwait(false);
@@ -39,13 +39,13 @@ internal sealed class CatchUp(NodeOptions options, EngineLog log, ReplicationLoo
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(Patience);
         long closedAt = options.Clock.GetTimestamp();
-        var contact = target.Peer.Contact;
+        var (nodeId, contact) = (target.Address.NodeId, target.Peer.Contact);
         for (var next = contact.NextMatch();
-            contact.MatchIndex(term) < log.Records.LastIndex
-                || contact.AcknowledgedAt(term) < closedAt;
+            loop.ProgressOf(nodeId, term).MatchIndex < log.Records.LastIndex
+                || loop.ProgressOf(nodeId, term).AcknowledgedAt < closedAt;
             next = contact.NextMatch())
         {
-            replication.Ask();
+            loop.Post(new HeartbeatRequested());
             await next.WaitAsync(limit.Token).ConfigureAwait(false);
         }
     }

@@ -1,7 +1,7 @@
 // Founding a cluster by a call, on a node that belongs to none.
 // Threading: any thread; the engine is replaced in turn. Failure: as IRaftNode says.
 using Microsoft.Extensions.Logging;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Requests;
 using PgRaft.Core;
@@ -11,7 +11,7 @@ namespace PgRaft.Consensus.Membership;
 /// <summary>Creates a cluster.</summary>
 internal sealed partial class Founding(
     NodeOptions options, FoundingStore store, NewCluster cluster, EngineRunner engines,
-    LeaderContact leader, RequestTurn turn, NodeLifetime life, ILogger logger)
+    ConsensusLoop loop, RequestTurn turn, NodeLifetime life, ILogger logger)
 {
     private const string Hint =
         "pgraft.initial_cluster or an earlier call has created it, see pgraft_get_nodes(). A node "
@@ -63,7 +63,7 @@ internal sealed partial class Founding(
                 isOnDisk = true;
             }).ConfigureAwait(false);
             await engines.StopAsync().ConfigureAwait(false);
-            leader.Forget();
+            loop.Post(new ClusterLeft());
             await engines.StartAsync(CancellationToken.None).ConfigureAwait(false);
         }
         catch (PgraftException e) when (isOnDisk || (isBegun && e.Code != StatusCode.DiskFull))

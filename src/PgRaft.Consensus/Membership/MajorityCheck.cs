@@ -6,8 +6,8 @@
 // changed then.
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Node;
-using PgRaft.Consensus.Replication;
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Membership;
@@ -15,7 +15,7 @@ namespace PgRaft.Consensus.Membership;
 /// <summary>Asks whether the members can commit a change.</summary>
 internal sealed class MajorityCheck(
     NodeOptions options, EngineLog log, ConfigurationHistory configurations,
-    OtherMembers others, ReplicationLoop replication, Reads reads, LeaderClient leader,
+    OtherMembers others, ConsensusLoop loop, Reads reads, LeaderClient leader,
     CancellationToken stopping)
 {
     /// <summary>Throws unless this leader still has a majority. One that has lost it may not know
@@ -59,9 +59,12 @@ internal sealed class MajorityCheck(
         var asked = configurations.Latest.Configuration.Addresses
             .Where(a => a.NodeId != nodeId && a.NodeId != options.Self.NodeId)
             .ToDictionary(a => a.NodeId, a => others.Find(a.NodeId)?.Contact);
+
+        // A member that takes heartbeats only, because it waits for a snapshot, commits nothing.
+        long commitIndex = log.CommitIndex;
         var poll = new Poll(
             asked, nodeId == options.Self.NodeId ? 0 : 1, options.Clock.GetTimestamp(),
-            leaderTerm.Term, log.CommitIndex);
+            id => loop.ProgressOf(id, leaderTerm.Term).MatchIndex >= commitIndex);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(
             stopping, leaderTerm.Ended, token);
         either.CancelAfter(options.ElectionTimeout);
@@ -71,7 +74,7 @@ internal sealed class MajorityCheck(
         for (var news = poll.News(over); !poll.Has(voters) && !over.IsCompleted;
             news = poll.News(over))
         {
-            replication.Ask();
+            loop.Post(new HeartbeatRequested());
             await news.ConfigureAwait(false);
         }
 
@@ -102,16 +105,14 @@ internal sealed class MajorityCheck(
     /// <param name="others">Whom to ask; null = a member that is not connected.</param>
     /// <param name="self">1 if this node is one of those that count.</param>
     /// <param name="asked">Timestamp after which an answer counts.</param>
-    /// <param name="term">The term that this node leads.</param>
-    /// <param name="commitIndex">What was committed then. Who takes heartbeats only, because it has
-    /// no room for the snapshot that it needs or is still getting it, commits nothing.</param>
+    /// <param name="hasCommitted">Whether a member has what was committed then.</param>
     internal sealed class Poll(
-        IReadOnlyDictionary<int, PeerContact?> others, int self, long asked, long term,
-        long commitIndex)
+        IReadOnlyDictionary<int, PeerContact?> others, int self, long asked,
+        Func<int, bool> hasCommitted)
     {
         /// <summary>Those that answer, but lack what was committed.</summary>
         public int[] Behind =>
-            [.. others.Where(o => Answers(o.Value) && !IsComplete(o.Value)).Select(o => o.Key)];
+            [.. others.Where(o => Answers(o.Value) && !IsComplete(o)).Select(o => o.Key)];
 
         /// <summary>As a part of a sentence.</summary>
         public string Result
@@ -129,16 +130,16 @@ internal sealed class MajorityCheck(
         }
 
         /// <summary>Whether more than half of a number of voters are complete.</summary>
-        public bool Has(int voters) => self + others.Values.Count(IsComplete) > voters / 2;
+        public bool Has(int voters) => self + others.Count(IsComplete) > voters / 2;
 
         /// <summary>Ends when there may be another result; to be taken before looking.</summary>
         public Task<Task> News(Task over) => Task.WhenAny(
-            [over, .. others.Values.Where(c => !IsComplete(c)).OfType<PeerContact>()
+            [over, .. others.Where(o => !IsComplete(o)).Select(o => o.Value).OfType<PeerContact>()
                 .Select(c => c.NextMatch())]);
 
         private bool Answers(PeerContact? contact) => contact?.LastAnswer > asked;
 
-        private bool IsComplete(PeerContact? contact) =>
-            Answers(contact) && contact!.MatchIndex(term) >= commitIndex;
+        private bool IsComplete(KeyValuePair<int, PeerContact?> member) =>
+            Answers(member.Value) && hasCommitted(member.Key);
     }
 }

@@ -5,25 +5,24 @@
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Node;
-using PgRaft.Consensus.Replication;
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Membership;
 
 /// <summary>Changes the cluster's members.</summary>
 internal sealed partial class MemberChanges(
-    NodeOptions options, LeaderView view, EngineLog log, ConfigurationHistory configurations,
+    NodeOptions options, ConsensusLoop loop, EngineLog log, ConfigurationHistory configurations,
     ActiveConfiguration active, OtherMembers others, PeerFactory peers,
-    ReplicationLoop replication, MajorityCheck majority, PlaceCheck places, Admission admission,
+    MajorityCheck majority, PlaceCheck places, Admission admission,
     ChangeTurn turn, LeaderClient leader, ILogger logger)
 {
     /// <summary>As <see cref="IRaftNode.AddMemberAsync"/>.</summary>
     public async Task AddAsync(
         MemberAddress member, IProgress<JoinProgress>? progress, CancellationToken token)
     {
-        var leaderTerm = view.LeaderTerm ?? throw leader.NotLeader();
+        var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
         string what = $"adding node {member.NodeId}";
         turn.BeginChange(what);
         try
@@ -71,7 +70,7 @@ internal sealed partial class MemberChanges(
     /// <summary>As <see cref="IRaftNode.RemoveMemberAsync"/>.</summary>
     public async Task RemoveAsync(int nodeId, CancellationToken token)
     {
-        var leaderTerm = view.LeaderTerm ?? throw leader.NotLeader();
+        var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
         if (nodeId == options.Self.NodeId)
         {
             throw new PgraftException(
@@ -103,7 +102,7 @@ internal sealed partial class MemberChanges(
     public async Task MoveAsync(MemberAddress member, CancellationToken token)
     {
         // Of before the configuration is read: in a later term another may be in force.
-        var leaderTerm = view.LeaderTerm ?? throw leader.NotLeader();
+        var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
         string what = $"changing the address of node {member.NodeId}";
         turn.BeginChange(what);
         try
@@ -134,7 +133,7 @@ internal sealed partial class MemberChanges(
     {
         var pending = log.ProposeConfiguration(leaderTerm.Term, configuration)
             ?? throw leader.NotLeader();
-        replication.Appended();
+        loop.Post(new EntriesAppended());
         try
         {
             await pending.Outcome.WaitAsync(token).ConfigureAwait(false);

@@ -8,7 +8,7 @@
 // Threading: Settle is serialised by _turn and must not be called from inside the log or while
 // holding the engine's transition lock. Failure: cancellation only.
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Node;
 
 namespace PgRaft.Consensus.Membership;
@@ -19,11 +19,11 @@ namespace PgRaft.Consensus.Membership;
 /// <param name="membership">Told when the log removes this node.</param>
 /// <param name="others">The members but this node.</param>
 /// <param name="engine">The engine.</param>
-/// <param name="view">Whether this node leads.</param>
+/// <param name="loop">Whether this node leads.</param>
 /// <param name="mayCampaign">Whether this node may start an election now.</param>
 internal sealed class MembershipKeeper(
     int selfId, ActiveConfiguration active, OwnMembership membership, OtherMembers others,
-    CurrentEngine engine, LeaderView view, Func<bool> mayCampaign)
+    CurrentEngine engine, ConsensusLoop loop, Func<bool> mayCampaign)
     : IDisposable
 {
     private readonly SemaphoreSlim _turn = new(1, 1);
@@ -92,7 +92,7 @@ internal sealed class MembershipKeeper(
     public async ValueTask<T> VoteAsync<T>(
         int candidateId, Func<ValueTask<T>> vote, CancellationToken token)
     {
-        if (active.Members.Contains(candidateId) || view.LeaderTerm is not null)
+        if (active.Members.Contains(candidateId) || loop.View.LeaderTerm is not null)
         {
             return await vote().ConfigureAwait(false);
         }

@@ -2,7 +2,7 @@
 // going on without a lost majority.
 // Threading: any thread. Failure: PgraftException as IRaftNode says.
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Node;
 using PgRaft.Core;
 
@@ -10,7 +10,7 @@ namespace PgRaft.Consensus.Membership;
 
 /// <summary>A cluster that begins with this node alone.</summary>
 internal sealed class NewCluster(
-    NodeOptions options, EngineLog log, ConfigurationHistory configurations, LeaderView view,
+    NodeOptions options, EngineLog log, ConfigurationHistory configurations, ConsensusLoop loop,
     NodeLifetime life)
 {
     /// <summary>How many terms a cluster that begins again leaves out: more than elections can have
@@ -62,9 +62,10 @@ internal sealed class NewCluster(
     {
         try
         {
-            for (long seen = view.Version; view.LeaderTerm is null; seen = view.Version)
+            for (var changed = loop.NextChange(); loop.View.LeaderTerm is null;
+                changed = loop.NextChange())
             {
-                await view.WaitChangeAsync(seen, token).ConfigureAwait(false);
+                await changed.WaitAsync(token).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException)

@@ -5,6 +5,7 @@
 // known of the node itself goes on being true.
 // Threading: any thread; a short lock. Failure: none.
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Replication;
 
 namespace PgRaft.Consensus.Membership;
@@ -13,7 +14,7 @@ namespace PgRaft.Consensus.Membership;
 internal sealed class OtherMembers(
     ActiveConfiguration active, ConfigurationHistory configurations, PeerFactory peers,
     Greetings greetings, MemberVersions versions, ReplicationContext context,
-    ReplicationLoop replication, IElectionHost elections)
+    ConsensusLoop loop, IElectionHost elections)
 {
     private readonly Lock _gate = new();
     private readonly Lock _updating = new();
@@ -131,12 +132,12 @@ internal sealed class OtherMembers(
             var members = InUse;
             var joining = Joining;
             var links = members.Select(m => m.Link);
-            replication.SetMembers(
+            loop.Post(new MembersChanged(
                 active.Members,
                 [.. joining is null || members.Contains(joining)
                     ? links
                     : links.Append(joining.Link)],
-                joining?.Address.NodeId ?? 0);
+                joining?.Address.NodeId ?? 0));
         }
     }
 
@@ -181,7 +182,7 @@ internal sealed class OtherMembers(
     {
         var peer = peers.New(address, before);
         return new RemoteMember(
-            address, peer, new MemberLink(peer, context, replication), elections);
+            address, peer, new MemberLink(peer, context, loop), elections);
     }
 
     private sealed record Selection(Configuration Configuration, RemoteMember[] Members);

@@ -21,6 +21,6 @@ internal sealed class PeerFactory(
         var contact = before?.Contact ?? new PeerContact(options.Clock, options.Lately);
         return new Peer(
             address, kind => greetings.To(address.NodeId, kind), contact, logger, greetings.Heard,
-            meters, before?.ElectionTimeoutMs ?? 0, security);
+            meters, security);
     }
 }

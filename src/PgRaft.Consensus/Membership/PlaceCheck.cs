@@ -2,7 +2,7 @@
 //
 // Threading: any thread, during a change of members. Failure: PgraftException; nothing has changed
 // then.
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Membership;

@@ -13,26 +13,26 @@ internal sealed class ClusterParts
         NodeSetup setup, NodeStorage storage, MemberParts member, OwnLeadership leadership)
     {
         var (options, life, logger) = (setup.Options, setup.Life, setup.Logger);
-        var (log, view, turn) = (member.Log, member.View, member.Turn);
+        var (log, loop, turn) = (member.Log, member.Loop, member.Turn);
         var (configurations, notices) = (storage.Configurations, storage.Notices);
         Engines = new EngineRunner(
-            options, log, view, member.Engine, member.Active, member.Keeper, member.Others,
-            leadership, member.Contact, logger);
+            options, log, loop, member.Engine, member.Active, member.Keeper, member.Others,
+            leadership, logger);
         var store = new FoundingStore(
             options.Io, storage.DataDirectory.Path, configurations, notices);
         Conflicts = new FoundingConflicts(
             options, log, configurations, store, member.Membership, member.Active, member.Others,
             member.Keeper, member.Engine, turn, life, logger);
-        var cluster = new NewCluster(options, log, configurations, view, life);
+        var cluster = new NewCluster(options, log, configurations, loop, life);
         Founding = new Founding(
-            options, store, cluster, Engines, member.Contact, turn, life, logger);
+            options, store, cluster, Engines, loop, turn, life, logger);
         Backups = new Backups(options, setup.StateMachine, log, life.Stopping);
         Restoration = new Restoration(
             options, setup.StateMachine, log, member.Applier, storage.Snapshots, notices, Backups,
             cluster, Engines, turn, life, logger);
         LostMajority = new LostMajorityCheck(
-            options, log, configurations, member.Membership, member.Others, member.Peers, view,
-            member.Leases, life);
+            options, log, configurations, member.Membership, member.Others, member.Peers, loop,
+            life);
         Recovery = new LoneRecovery(
             options, log, configurations, cluster, LostMajority, Engines, turn, life, logger);
     }

@@ -5,15 +5,16 @@
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 
 namespace PgRaft.Consensus.Node;
 
 /// <summary>The engine's beginning and end.</summary>
 internal sealed class EngineRunner(
-    NodeOptions options, EngineLog log, LeaderView view, CurrentEngine current,
+    NodeOptions options, EngineLog log, ConsensusLoop loop, CurrentEngine current,
     ActiveConfiguration active, MembershipKeeper keeper, OtherMembers others,
-    OwnLeadership leadership, LeaderContact leader, ILogger logger) : IAsyncDisposable
+    OwnLeadership leadership, ILogger logger) : IAsyncDisposable
 {
     // Not disposed: whoever asks later is told that the node is stopping.
     private readonly SemaphoreSlim _turn = new(1, 1);
@@ -41,7 +42,9 @@ internal sealed class EngineRunner(
 
         var engine = new RaftEngine(
             new EngineOptions(options.ElectionTimeoutMs),
-            new EngineLogger(logger, () => view.IsCandidate, () => view.Standing(false)))
+            new EngineLogger(
+                logger, () => loop.View.IsCandidate,
+                () => loop.Post(new CandidacyChanged(log.Term, IsCandidate: false))))
         {
             AuditTrail = log,
         };
@@ -84,7 +87,7 @@ internal sealed class EngineRunner(
         finally
         {
             keeper.Forget();
-            leader.Forget();
+            loop.Post(new ClusterLeft());
             await StartAsync(CancellationToken.None).ConfigureAwait(false);
         }
     }

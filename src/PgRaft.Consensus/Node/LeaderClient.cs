@@ -9,7 +9,7 @@
 // leader".
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Transport;
 using PgRaft.Core;
@@ -18,7 +18,7 @@ namespace PgRaft.Consensus.Node;
 
 /// <summary>Asks the leader that this node knows.</summary>
 internal sealed class LeaderClient(
-    NodeOptions options, LeaderView view, EngineLog log, ActiveConfiguration active,
+    NodeOptions options, ConsensusLoop loop, ActiveConfiguration active,
     OtherMembers others)
 {
     // How long a request may hang on a connection; the caller's token is usually sooner.
@@ -91,7 +91,7 @@ internal sealed class LeaderClient(
 
     private Peer? Find()
     {
-        int leaderId = view.Current(log.Term, out _);
+        int leaderId = loop.LeaderId;
         return leaderId == 0 ? null : others.Find(leaderId);
     }
 
@@ -133,8 +133,13 @@ internal sealed class LeaderClient(
     /// <summary>The error for whatever only a leader can do.</summary>
     public PgraftException NotLeader()
     {
-        int leaderId = view.Current(log.Term, out _);
-        return view.NotLeader(log.Term, active.Members.Find(leaderId));
+        int leaderId = loop.LeaderId;
+        return new PgraftException(
+            StatusCode.NotLeader, "this node is not the leader",
+            leaderId == 0 ? "This node knows no leader at the moment." : null,
+            active.Members.Find(leaderId) is { } leader
+                ? $"Run it on the leader: node {leader.NodeId} at {leader.Host}:{leader.Port}."
+                : null);
     }
 
     /// <summary>Why a read timed out, if the leader cannot be reached from here.</summary>

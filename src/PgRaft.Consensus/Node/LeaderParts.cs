@@ -11,38 +11,38 @@ internal sealed class LeaderParts
     public LeaderParts(NodeSetup setup, MemberParts member, ConfigurationHistory configurations)
     {
         var (options, life, logger) = (setup.Options, setup.Life, setup.Logger);
-        var (log, view, client) = (member.Log, member.View, member.Client);
-        var replication = member.Replication;
+        var (log, loop, client) = (member.Log, member.Loop, member.Client);
         Proposals = new Proposals(
-            log, replication, view, member.Versions, setup.StateMachine, setup.Meters, client);
-        Reads = new Reads(view, log, member.Applier, replication, client);
+            log, loop, member.Versions, setup.StateMachine, setup.Meters, client);
+        Reads = new Reads(loop, log, member.Applier, client);
         End = new LeadershipEnd(
-            options, log, view, member.Leases, member.Active, member.Others, Proposals,
+            options, log, loop, member.Active, member.Others, Proposals,
             member.History, life, logger);
         var resignation = new Resignation(
-            options, log, member.Engine, view, member.Leases, member.Disk, member.Candidacy, End,
+            options, log, member.Engine, loop, member.Disk, member.Candidacy, End,
             life, logger);
-        member.Confirmed = resignation.Confirmed;
-        member.TermEnds = (term, laterTerm) => _ = resignation.GiveUpAsync(term, laterTerm);
+        loop.Confirmed += resignation.CheckDisk;
+        loop.TermEnds += (term, laterTerm) => _ = resignation.GiveUpAsync(term, laterTerm);
         Leadership = new OwnLeadership(
-            setup.SelfId, log, member.Applier, replication, view, member.Leases, resignation, End,
+            setup.SelfId, log, member.Applier, loop, resignation, End,
             setup.Meters, life, logger);
         var turn = new ChangeTurn(configurations, log);
-        var catchUp = new CatchUp(options, log, replication);
+        var catchUp = new CatchUp(options, log, loop);
         var majority = new MajorityCheck(
-            options, log, configurations, member.Others, replication, Reads, client,
+            options, log, configurations, member.Others, loop, Reads, client,
             life.Stopping);
         Changes = new MemberChanges(
-            options, view, log, configurations, member.Active, member.Others, member.Peers,
-            replication, majority,
+            options, loop, log, configurations, member.Active, member.Others, member.Peers,
+            majority,
             new PlaceCheck(options, configurations, member.Peers, majority),
-            new Admission(options, log, configurations, member.Keeper, member.Others, catchUp),
+            new Admission(
+                options, log, configurations, member.Keeper, member.Others, loop, catchUp),
             turn, client, logger);
         Transfer = new LeadershipTransfer(
-            options, view, log, member.Others, Proposals, catchUp, turn, client, member.Leases,
+            options, loop, log, member.Others, Proposals, catchUp, turn, client,
             member.Campaign, resignation, life, logger);
         Yield = new LeadershipYield(
-            setup.SelfId, log, view, turn, majority, Transfer, End, resignation, client);
+            setup.SelfId, loop, turn, majority, Transfer, End, resignation, client);
     }
 
     public Proposals Proposals { get; }

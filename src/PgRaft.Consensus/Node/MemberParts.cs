@@ -5,6 +5,7 @@
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Requests;
@@ -19,8 +20,6 @@ internal sealed class MemberParts
     {
         var (options, life, logger) = (setup.Options, setup.Life, setup.Logger);
         var configurations = storage.Configurations;
-        View = new LeaderView(setup.SelfId, options.ElectionTimeoutMs, options.Clock);
-        Quorum = new QuorumView(options.ElectionTimeoutMs, options.Clock);
         History = new LeadershipHistory(options.Clock, setup.Meters);
         Versions = new MemberVersions(options.Versions, storage.DataHeld);
         Applier = new Applier(
@@ -31,7 +30,7 @@ internal sealed class MemberParts
         };
         Log = NewLog(setup, storage, Applier);
         Context = NewContext(setup);
-        Replication = NewReplication(setup);
+        Loop = NewLoop(setup);
         Membership = new OwnMembership(options, configurations, storage.Notices, Log, logger);
         Active = new ActiveConfiguration(setup.SelfId, configurations, storage.Notices);
         Greetings = new Greetings(
@@ -42,27 +41,19 @@ internal sealed class MemberParts
         Lockout = new VoteLockout(options, storage.Terms);
         Following = new EngineFollowing(options);
         Candidacy = new Candidacy(
-            options, Log, View, Active, Engine, Following, Lockout, Consent, Disk, History, logger);
+            options, Log, Loop, Active, Engine, Following, Lockout, Disk, History, logger);
         Others = new OtherMembers(
-            Active, configurations, Peers, Greetings, Versions, Context, Replication, Candidacy);
+            Active, configurations, Peers, Greetings, Versions, Context, Loop, Candidacy);
         Keeper = new MembershipKeeper(
-            setup.SelfId, Active, Membership, Others, Engine, View, Candidacy.MayCampaign);
-        Role = new OwnRole(setup.SelfId, Log, View, Active, Membership, History, logger);
-        Leases = new LeaseKeeper(
-            options, setup.Lease, Quorum, View, Log, Active, Others, setup.Meters);
-        Client = new LeaderClient(options, View, Log, Active, Others);
-        Contact = new LeaderContact(Log, View, Quorum, Membership, Others, Client);
-        Admission = new PeerAdmission(Membership, Active, View);
+            setup.SelfId, Active, Membership, Others, Engine, Loop, Candidacy.MayCampaign);
+        Role = new OwnRole(setup.SelfId, Log, Loop, Active, Membership, History, logger);
+        Client = new LeaderClient(options, Loop, Active, Others);
+        Contact = new LeaderContact(Log, Loop, Membership, Others, Client);
+        Admission = new PeerAdmission(Membership, Active, Loop);
         Turn = new RequestTurn(Admission, Following);
         Campaign = new EarlyCampaign(
-            options, Log, View, Active, Engine, Consent, Disk, Turn, life, logger);
+            options, Log, Loop, Active, Engine, Disk, Turn, life, logger);
     }
-
-    /// <summary>As <see cref="ReplicationLoop.Confirmed"/>.</summary>
-    public Action<long>? Confirmed { get; set; }
-
-    /// <summary>As <see cref="ReplicationLoop.TermEnds"/>.</summary>
-    public Action<long, long>? TermEnds { get; set; }
 
     public EngineLog Log { get; }
 
@@ -70,13 +61,9 @@ internal sealed class MemberParts
 
     public ReplicationContext Context { get; }
 
-    public ReplicationLoop Replication { get; }
+    public ConsensusLoop Loop { get; }
 
     public DiskWatch Disk { get; }
-
-    public LeaderView View { get; }
-
-    public QuorumView Quorum { get; }
 
     public LeadershipHistory History { get; }
 
@@ -102,13 +89,9 @@ internal sealed class MemberParts
 
     public VoteLockout Lockout { get; }
 
-    public LeaderConsent Consent { get; } = new();
-
     public Candidacy Candidacy { get; }
 
     public EarlyCampaign Campaign { get; }
-
-    public LeaseKeeper Leases { get; }
 
     public LeaderClient Client { get; }
 
@@ -141,17 +124,14 @@ internal sealed class MemberParts
         SnapshotIsUnreadable = Applier.SnapshotIsUnreadable,
     };
 
-    private ReplicationLoop NewReplication(NodeSetup setup)
+    private ConsensusLoop NewLoop(NodeSetup setup)
     {
-        var replication = new ReplicationLoop(
-            setup.SelfId, Log, setup.Options.Clock, setup.Replication)
-        {
-            Confirmed = term => Confirmed?.Invoke(term),
-            TermEnds = (term, laterTerm) => TermEnds?.Invoke(term, laterTerm),
-        };
-        Log.Gathers = () => replication.WritersAreMany;
-        Log.Written = replication.Written;
-        Applier.Answered = replication.WritersAnswered;
-        return replication;
+        var loop = new ConsensusLoop(
+            setup.SelfId, Log, setup.Options.Clock, setup.Replication, setup.Meters);
+        Log.Gathers = () => loop.WritersAreMany;
+        Log.Written = () => loop.Post(new EntriesWritten());
+        Applier.Answered = index => loop.Post(new WritersAnswered(index));
+        setup.Life.Ending += () => loop.Post(new NodeEnded());
+        return loop;
     }
 }

@@ -2,16 +2,16 @@
 // Threading: any thread; reads only. Failure: none.
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
-using PgRaft.Consensus.Replication;
 
 namespace PgRaft.Consensus.Node;
 
 /// <summary>The members, as far as this node knows.</summary>
 internal sealed class MemberReport(
-    NodeOptions options, EngineLog log, ConfigurationHistory configurations, LeaderView view,
+    NodeOptions options, EngineLog log, ConfigurationHistory configurations, ConsensusLoop loop,
     OwnRole role, OwnMembership membership, ActiveConfiguration active, OtherMembers others,
-    LeaderContact leader, ReplicationLoop replication)
+    LeaderContact leader)
 {
     /// <summary>Who is a member.</summary>
     /// <remarks>While a leader is heard: what it has committed, for a change under way may still be
@@ -42,7 +42,7 @@ internal sealed class MemberReport(
     /// <summary>As <see cref="IRaftNode.GetReplication"/>.</summary>
     public IReadOnlyList<FollowerProgress> GetReplication()
     {
-        if (view.LeaderTerm is not { } leaderTerm)
+        if (loop.View.LeaderTerm is not { } leaderTerm)
         {
             return [];
         }
@@ -63,15 +63,15 @@ internal sealed class MemberReport(
         }
 
         var contact = others.Find(nodeId)?.Contact;
-        bool asks = active.HasSelf && (view.LeaderTerm is not null || leaderId == 0);
+        bool asks = active.HasSelf && (loop.View.LeaderTerm is not null || leaderId == 0);
         return asks && contact is not null ? contact.HeardWithin(options.Lately) : null;
     }
 
     private FollowerProgress ProgressOf(RemoteMember member, long term, bool isJoining)
     {
         var contact = member.Peer.Contact;
-        long match = contact.MatchIndex(term);
-        long next = Math.Max(replication.NextIndexOf(member.Address.NodeId), match + 1);
+        var (match, next, _) = loop.ProgressOf(member.Address.NodeId, term);
+        next = Math.Max(next, match + 1);
         bool isActive = contact.HeardWithin(options.ElectionTimeout);
         string state = !isActive ? "unreachable"
             : contact.SendingSnapshot ? "snapshot"

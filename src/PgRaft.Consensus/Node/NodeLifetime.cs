@@ -5,18 +5,20 @@
 // Threading: any thread. Failure: Fail() ends the node once; whoever hosts it sees Failure complete
 // and takes it down.
 using Microsoft.Extensions.Logging;
-using PgRaft.Consensus.Leadership;
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Node;
 
 /// <summary>The end of one node.</summary>
-internal sealed partial class NodeLifetime(LeaderLease lease, ILogger logger) : IDisposable
+internal sealed partial class NodeLifetime(ILogger logger) : IDisposable
 {
     private readonly TaskCompletionSource<PgraftException> _failure =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private readonly CancellationTokenSource _stopping = new();
+
+    /// <summary>Raised when the node fails or begins to stop; must not block.</summary>
+    public event Action? Ending;
 
     /// <summary>As <see cref="IRaftNode.Failure"/>.</summary>
     public Task<PgraftException> Failure => _failure.Task;
@@ -37,7 +39,7 @@ internal sealed partial class NodeLifetime(LeaderLease lease, ILogger logger) : 
             reason);
         if (_failure.TrySetResult(failure))
         {
-            lease.End();
+            Ending?.Invoke();
             LogFailed(logger, reason, failure.Message);
         }
     }
@@ -71,7 +73,11 @@ internal sealed partial class NodeLifetime(LeaderLease lease, ILogger logger) : 
     }
 
     /// <summary>The node is to stop.</summary>
-    public Task StopAsync() => _stopping.CancelAsync();
+    public Task StopAsync()
+    {
+        Ending?.Invoke();
+        return _stopping.CancelAsync();
+    }
 
     /// <summary>The node has stopped: it cannot fail any more.</summary>
     public void Stopped() => _failure.TrySetCanceled(CancellationToken.None);

@@ -23,13 +23,13 @@ internal sealed class NodeParts : IAsyncDisposable
         Leader = new LeaderParts(setup, member, configurations);
         Cluster = new ClusterParts(setup, storage, member, Leader.Leadership);
         Members = new MemberReport(
-            options, member.Log, configurations, member.View, member.Role, member.Membership,
-            member.Active, member.Others, member.Contact, member.Replication);
+            options, member.Log, configurations, member.Loop, member.Role, member.Membership,
+            member.Active, member.Others, member.Contact);
         Facts = new FactReport(
             options, storage.Log, member.Versions, security, Members, member.Others,
             Cluster.Conflicts, startedAt);
         Status = new StatusReport(
-            member.Log, storage.Snapshots, member.Applier, member.View, setup.Lease, member.Quorum,
+            member.Log, storage.Snapshots, member.Applier, member.Loop,
             member.Role, member.Membership, Members, member.Contact, member.Client, member.Context,
             setup.Meters);
         _inbox = new SnapshotInbox(
@@ -64,7 +64,7 @@ internal sealed class NodeParts : IAsyncDisposable
         await Member.Campaign.Completed.ConfigureAwait(false);
         await Cluster.Engines.DisposeAsync().ConfigureAwait(false);
         await Member.Applier.DisposeAsync().ConfigureAwait(false);
-        Member.Replication.Dispose();
+        Member.Loop.Dispose();
         _inbox.Dispose();
         Member.Keeper.Dispose();
         Cluster.Backups.Dispose();
@@ -81,9 +81,9 @@ internal sealed class NodeParts : IAsyncDisposable
             options, log, engine, member.Following, member.Lockout, member.Disk, member.Versions,
             member.Keeper, member.Contact, member.Admission, turn);
         return new PeerRequests(
-            log, member.View, member.Greetings, member.Admission,
+            log, member.Loop, member.Greetings, member.Admission,
             new VoteRequests(
-                options, log, engine, member.View, member.Leases, member.Lockout, member.Disk,
+                options, log, engine, member.Loop, member.Lockout, member.Disk,
                 configurations, member.Membership, member.Keeper, turn),
             appends,
             new SnapshotRequests(log, engine, _inbox, member.Keeper, appends, turn),
@@ -96,15 +96,13 @@ internal sealed class NodeParts : IAsyncDisposable
 
     private void TieEvents()
     {
-        Member.View.Changed += RaiseChanged;
+        Member.Loop.Changed += RaiseChanged;
         Member.Log.Changed += OnLogChanged;
         Member.Log.ConfigurationChanged += () => _ = Life.RunAsync(SettleAsync);
         Member.Applier.Applied += RaiseChanged;
         Member.Membership.Removed += RaiseChanged;
-        Member.Leases.Changed += RaiseChanged;
         Member.Keeper.Settled += OnSettled;
         Member.Role.LeaderChanged += OnLeaderChanged;
-        Member.Candidacy.Balloted += Member.Leases.Balloted;
         Member.Candidacy.ToldRemoved += (index, teller) => _ = Life.RunAsync(async () =>
         {
             await Member.Membership.LearnRemovalAsync(index, teller).ConfigureAwait(false);
@@ -128,14 +126,8 @@ internal sealed class NodeParts : IAsyncDisposable
         Member.Membership.CompareAddress(Member.Active.Members);
     }
 
-    // The majority may be another.
     private void OnSettled()
     {
-        if (Member.View.LeaderTerm is { } leaderTerm)
-        {
-            Member.Leases.Renew(leaderTerm.Term);
-        }
-
         RaiseChanged();
         Member.Others.Meet();
     }

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using PgRaft.Consensus.Leadership;
 using PgRaft.Consensus.Metrics;
 using PgRaft.Consensus.Replication;
 using PgRaft.Core;
@@ -11,14 +10,13 @@ namespace PgRaft.Consensus.Node;
 /// <param name="Runtime">Those that may change, as they are now.</param>
 /// <param name="Replication">Those of the replicator.</param>
 /// <param name="StateMachine">What entries are applied to.</param>
-/// <param name="Lease">The leader's lease, which ends when the node fails.</param>
 /// <param name="Life">Whether it runs.</param>
 /// <param name="Meters">What it counts.</param>
 /// <param name="Forwarded">Handles clients' requests that other members forward.</param>
 /// <param name="Logger">Its log.</param>
 internal sealed record NodeSetup(
     NodeOptions Options, Func<RuntimeOptions> Runtime, ReplicationSettings Replication,
-    StateMachine StateMachine, LeaderLease Lease, NodeLifetime Life, NodeMeters Meters,
+    StateMachine StateMachine, NodeLifetime Life, NodeMeters Meters,
     Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<ReadOnlyMemory<byte>>> Forwarded,
     ILogger Logger)
 {

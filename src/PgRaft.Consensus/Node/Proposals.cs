@@ -9,10 +9,9 @@ using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Metrics;
-using PgRaft.Consensus.Replication;
 using PgRaft.Core;
 using PgRaft.Core.Commands;
 
@@ -20,7 +19,7 @@ namespace PgRaft.Consensus.Node;
 
 /// <summary>Proposes commands.</summary>
 internal sealed class Proposals(
-    EngineLog log, ReplicationLoop replication, LeaderView view, MemberVersions versions,
+    EngineLog log, ConsensusLoop loop, MemberVersions versions,
     StateMachine stateMachine, NodeMeters meters, LeaderClient leader)
 {
     // Ends when proposals that found the term closed should look again.
@@ -31,7 +30,7 @@ internal sealed class Proposals(
         ReadOnlyMemory<byte> command, long expectedTerm, CancellationToken token)
     {
         long began = Stopwatch.GetTimestamp();
-        if (view.LeaderTerm is { } leaderTerm
+        if (loop.View.LeaderTerm is { } leaderTerm
             && (expectedTerm == 0 || expectedTerm == leaderTerm.Term)
             && !token.IsCancellationRequested && IsReadableByAll(command.Span)
             && log.TryPropose(leaderTerm.Term, command.Span, out var pending)
@@ -60,7 +59,7 @@ internal sealed class Proposals(
     private async ValueTask<Proposal> AnswerAsync(
         PendingProposal pending, long began, CancellationToken token)
     {
-        replication.Appended();
+        loop.Post(new EntriesAppended());
         using var registration = pending.GiveUpWith(token);
         try
         {
@@ -87,7 +86,7 @@ internal sealed class Proposals(
         PendingProposal pending;
         try
         {
-            var leaderTerm = view.LeaderTerm ?? throw leader.NotLeader();
+            var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
             if (expectedTerm != 0 && expectedTerm < leaderTerm.Term)
             {
                 var past = OutcomeOfPastTerm(command.Span, leaderTerm.Term);
@@ -139,7 +138,7 @@ internal sealed class Proposals(
         while (true)
         {
             var reopened = Volatile.Read(ref _reopened);
-            if (view.LeaderTerm != leaderTerm || log.Term != leaderTerm.Term)
+            if (loop.View.LeaderTerm != leaderTerm || log.Term != leaderTerm.Term)
             {
                 throw leader.NotLeader();
             }

@@ -35,14 +35,13 @@ public sealed partial class RaftNode : IRaftNode
         _options = options;
         _runtime = options.Runtime;
         _logger = loggers.CreateLogger("raft");
-        var lease = new LeaderLease();
-        _life = new NodeLifetime(lease, _logger);
+        _life = new NodeLifetime(_logger);
         var replication = new ReplicationSettings(
             options.Clock.TimestampFrequency / 1000.0, options.HeartbeatIntervalMs,
             options.ElectionTimeoutMs);
         replication.SetBatchDelay(options.Runtime.MaxBatchDelayMs);
         _setup = new NodeSetup(
-            options, () => Volatile.Read(ref _runtime), replication, stateMachine, lease, _life,
+            options, () => Volatile.Read(ref _runtime), replication, stateMachine, _life,
             Meters, HandleForwardedAsync, _logger);
     }
 
@@ -61,7 +60,7 @@ public sealed partial class RaftNode : IRaftNode
     public NodeMeters Meters { get; } = new();
 
     /// <inheritdoc/>
-    public bool Leads => _parts?.Member.View.LeaderTerm is not null;
+    public bool Leads => _parts?.Member.Loop.View.LeaderTerm is not null;
 
     /// <inheritdoc/>
     public NodeStatus Status => HasEngine ? Parts.Status.Get() : new NodeStatus();
@@ -129,7 +128,6 @@ public sealed partial class RaftNode : IRaftNode
             return;
         }
 
-        _setup.Lease.End();
         _security.Dispose();
         await _life.StopAsync().ConfigureAwait(false);
         if (_listener is not null)

@@ -4,15 +4,14 @@
 // Threading: any thread. Failure: PgraftException; a read changes nothing.
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
-using PgRaft.Consensus.Replication;
+using PgRaft.Consensus.Loop;
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Node;
 
 /// <summary>Confirms reads.</summary>
 internal sealed class Reads(
-    LeaderView view, EngineLog log, Applier applier, ReplicationLoop replication,
+    ConsensusLoop loop, EngineLog log, Applier applier,
     LeaderClient leader)
 {
     /// <summary>As <see cref="IRaftNode.ReadBarrierAsync"/>.</summary>
@@ -38,19 +37,19 @@ internal sealed class Reads(
     /// term, so the commit index is not behind an earlier leader's.</remarks>
     public async ValueTask<long> LeaderIndexAsync(CancellationToken token)
     {
-        var leaderTerm = view.LeaderTerm ?? throw leader.NotLeader();
+        var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
         long readIndex = log.CommitIndex;
         using var either = CancellationTokenSource.CreateLinkedTokenSource(token, leaderTerm.Ended);
         try
         {
-            await replication.ConfirmAsync(either.Token).ConfigureAwait(false);
+            await loop.ConfirmAsync(either.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (!token.IsCancellationRequested)
         {
             throw leader.NotLeader();
         }
 
-        return view.LeaderTerm == leaderTerm ? readIndex : throw leader.NotLeader();
+        return loop.View.LeaderTerm == leaderTerm ? readIndex : throw leader.NotLeader();
     }
 
     /// <summary>Waits until a majority has confirmed that this node still leads.</summary>
@@ -72,17 +71,17 @@ internal sealed class Reads(
     {
         while (true)
         {
-            long seen = view.Version;
+            var changed = loop.NextChange();
             try
             {
-                return view.LeaderTerm is not null
+                return loop.View.LeaderTerm is not null
                     ? await LeaderIndexAsync(token).ConfigureAwait(false)
                     : await leader.AskReadIndexAsync(token).ConfigureAwait(false);
             }
             catch (PgraftException e) when (e.Code is StatusCode.NotLeader or StatusCode.NoLeader)
             {
                 // A read changes nothing: asking again, when who leads has changed, is safe.
-                await view.WaitChangeAsync(seen, token).ConfigureAwait(false);
+                await changed.WaitAsync(token).ConfigureAwait(false);
             }
         }
     }

@@ -3,6 +3,7 @@
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Metrics;
 using PgRaft.Consensus.Replication;
@@ -12,26 +13,27 @@ namespace PgRaft.Consensus.Node;
 
 /// <summary>What the node says of itself.</summary>
 internal sealed class StatusReport(
-    EngineLog log, SnapshotStore snapshots, Applier applier, LeaderView view, LeaderLease lease,
-    QuorumView quorum, OwnRole role, OwnMembership membership, MemberReport members,
+    EngineLog log, SnapshotStore snapshots, Applier applier, ConsensusLoop loop,
+    OwnRole role, OwnMembership membership, MemberReport members,
     LeaderContact leader, LeaderClient client, ReplicationContext replication, NodeMeters meters)
 {
     /// <summary>As <see cref="IRaftNode.Status"/>.</summary>
     public NodeStatus Get()
     {
         long term = log.Term;
-        int leaderId = role.LeaderOf(term, out long deadlineNs);
-        bool leads = view.Leads(term);
+        var view = loop.View;
+        int leaderId = role.LeaderOf(term, view);
+        bool isMember = membership.RemovedIndex == 0;
         var records = log.Records;
-        var live = quorum.Live;
+        var live = view.Live;
         return new NodeStatus
         {
-            Role = role.Now(leads),
+            Role = role.In(term, view),
             Term = term,
             LeaderId = leaderId,
-            LeaderDeadlineNs = deadlineNs,
+            LeaderDeadlineNs = isMember ? view.ContactDeadlineOf(term) : 0,
             LeaderTrouble = client.TroubleWith(leaderId),
-            LeaseDeadlineNs = leads ? lease.Current : 0,
+            LeaseDeadlineNs = view.Leads(term) ? view.LeaseDeadlineNs : 0,
             CommitIndex = log.CommitIndex,
             AppliedIndex = applier.AppliedIndex,
             LastIndex = records.LastIndex,
@@ -42,7 +44,7 @@ internal sealed class StatusReport(
             DiskBytes = records.DiskBytes + (snapshots.Current?.TotalBytes ?? 0),
             KnownCommitIndex = leader.KnownCommitIndex,
             // What it asked as a member says nothing of the majority without it.
-            NoQuorumDeadlineNs = membership.RemovedIndex == 0 ? quorum.LostUntilNs : 0,
+            NoQuorumDeadlineNs = isMember ? view.NoQuorumDeadlineNs : 0,
             LiveMembers = live?.NodeIds.Length,
             LiveMembersSinceNs = live?.SinceNs ?? 0,
             Members = members.Members.Count,

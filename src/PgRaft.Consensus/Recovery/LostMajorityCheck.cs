@@ -5,7 +5,7 @@
 // PgraftException(WrongState) that says what speaks against it; nothing has changed then.
 using System.Globalization;
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Transport;
@@ -16,8 +16,8 @@ namespace PgRaft.Consensus.Recovery;
 /// <summary>Asks the others whether they can go on without this member.</summary>
 internal sealed class LostMajorityCheck(
     NodeOptions options, EngineLog log, ConfigurationHistory configurations,
-    OwnMembership membership, OtherMembers connected, PeerFactory peers, LeaderView view,
-    LeaseKeeper leases, NodeLifetime life)
+    OwnMembership membership, OtherMembers connected, PeerFactory peers, ConsensusLoop loop,
+    NodeLifetime life)
 {
     // Long enough for a busy machine to answer, however short elections are.
     private static readonly TimeSpan ShortestPatience = TimeSpan.FromSeconds(1);
@@ -26,7 +26,7 @@ internal sealed class LostMajorityCheck(
 
     // A leader that has lost its majority goes on leading until the engine notices.
     private int LeaderInTouch =>
-        view.LeaderTerm is not null && !leases.IsHeld ? 0 : view.Current(log.Term, out _);
+        loop.View.LeaderTerm is not null && !loop.HoldsLease ? 0 : loop.LeaderId;
 
     /// <summary>What this node answers to a member that asks.</summary>
     public NodeReport Report()

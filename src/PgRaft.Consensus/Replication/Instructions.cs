@@ -1,4 +1,4 @@
-// What a step of the replicator asks for.
+// What a step of the consensus loop, or of its replicator, asks for.
 // Threading: one step fills it, and whoever made the step carries it out. Failure: none.
 using PgRaft.Consensus.Membership;
 
@@ -33,6 +33,19 @@ internal readonly record struct Message(
     public bool IsBesideOthers { get; init; }
 }
 
+/// <summary>When watchers learn of a new view.</summary>
+internal enum Announcement
+{
+    /// <summary>At the end of the step.</summary>
+    Now,
+
+    /// <summary>Once the leader has its answer, for which a client waits.</summary>
+    AfterAnswer,
+
+    /// <summary>Not from the loop.</summary>
+    Never,
+}
+
 /// <summary>The results of one step.</summary>
 internal sealed class Instructions
 {
@@ -41,6 +54,9 @@ internal sealed class Instructions
 
     /// <summary>Members whose connection is to be closed if it is silent.</summary>
     public List<int> Stalled { get; } = [];
+
+    /// <summary>A member whose log matches, and whether further than before.</summary>
+    public (int NodeId, bool IsMore)? Match { get; set; }
 
     /// <summary>Whether entries that wait for others are to be written now.</summary>
     public bool WritesGathered { get; set; }
@@ -61,6 +77,15 @@ internal sealed class Instructions
     /// <summary>The later term for which it does; 0 = no majority answers.</summary>
     public long LaterTerm { get; private set; }
 
+    /// <summary>Whether the links end what they send for the term.</summary>
+    public bool StopsSending { get; set; }
+
+    /// <summary>Whether a lease had run out before it was renewed or ended.</summary>
+    public bool LeaseExpired { get; set; }
+
+    /// <summary>When watchers learn of the new view; null = there is none.</summary>
+    public Announcement? Announcement { get; set; }
+
     /// <summary>When to call <see cref="Replicator.Tick"/> at the latest; 0 = as before.</summary>
     public long WakeAt { get; private set; }
 
@@ -78,8 +103,8 @@ internal sealed class Instructions
     {
         Messages.Clear();
         Stalled.Clear();
-        (WritesGathered, EndsTerm) = (false, false);
+        (WritesGathered, EndsTerm, StopsSending, LeaseExpired) = (false, false, false, false);
         (CommitIndex, ConfirmedSince, LaterTerm, WakeAt) = (0, 0, 0, 0);
-        Voters = null;
+        (Voters, Announcement, Match) = (null, null, null);
     }
 }

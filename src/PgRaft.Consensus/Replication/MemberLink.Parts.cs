@@ -3,6 +3,7 @@
 // is silence for both sides, for longer than an election timeout.
 // Threading: as the rest. Failure: as an append; the parts that a member has are not sent again.
 using DotNext.Net.Cluster.Consensus.Raft;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Transport;
 
 namespace PgRaft.Consensus.Replication;
@@ -65,9 +66,9 @@ internal sealed partial class MemberLink
         long theirTerm = body.Int64();
         bool isRefused = (HeartbeatResult)body.Byte() == HeartbeatResult.Rejected;
         long index = body.Int64();
-        Note(term, theirTerm, call.SentAt);
+        peer.Contact.Answered();
         int here = isRefused ? 0 : Math.Clamp(body.Int32(), 0, parts.Range.Bytes);
-        if (!isRefused && here < parts.Range.Bytes)
+        if (!isRefused && theirTerm <= term && here < parts.Range.Bytes)
         {
             _partSize.Answered(call.Bytes, context.Clock.GetElapsedTime(call.SentAt));
             parts.Here = here;
@@ -79,13 +80,12 @@ internal sealed partial class MemberLink
         if (!isRefused)
         {
             peer.Meters.Replication.Record(context.Clock.GetTimestamp() - parts.BegunAt);
-            peer.Contact.Matched(term, parts.Range.LastIndex);
         }
 
-        loop.Answered(term, this, new AppendAnswer(
+        loop.Post(new AppendAnswered(term, this, new AppendAnswer(
             NodeId, call.SentAt, theirTerm,
             isRefused ? AppendOutcome.Refused : AppendOutcome.Matched, parts.Range.PreviousIndex,
-            isRefused ? index : parts.Range.LastIndex));
+            isRefused ? index : parts.Range.LastIndex, IsFar: false, peer.ElectionTimeoutMs)));
     }
 
     // The next part may be long, and this is the thread that serves all sockets.
@@ -96,7 +96,7 @@ internal sealed partial class MemberLink
         // Whoever waits for a node to be added would take its silence for standing still.
         peer.Contact.Advanced?.Invoke();
         bool isLast = parts.Here + _partSize.Bytes >= parts.Range.Bytes;
-        if (loop.PartAnswered(call.Outbox.Term, this, call.SentAt, isLast))
+        if (ReportPart(call.Outbox.Term, call.SentAt, isLast))
         {
             ThreadPool.UnsafeQueueUserWorkItem(
                 static c => c.Link.SendPart(c.Outbox), call, preferLocal: false);

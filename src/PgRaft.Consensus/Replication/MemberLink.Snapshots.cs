@@ -4,6 +4,7 @@
 // Failure: without room at the member, or descriptors here, it is tried again after a while. A file
 // that has been damaged since it was written is replaced by a new one.
 using PgRaft.Consensus.Apply;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Transport;
 using PgRaft.Core;
@@ -42,7 +43,7 @@ internal sealed partial class MemberLink
             return;
         }
 
-        loop.SnapshotEnded(term, this, installed);
+        loop.Post(new SnapshotEnded(term, this, installed));
     }
 
     // Up to which index the member has it; 0 = it refused it, or the file could not be read.
@@ -61,7 +62,7 @@ internal sealed partial class MemberLink
                     sentAt =>
                     {
                         // The term may have ended before this transfer began.
-                        if (!loop.PartAnswered(term, this, sentAt, isLast: false))
+                        if (!ReportPart(term, sentAt, isLastNext: false))
                         {
                             ends.Cancel();
                         }
@@ -69,8 +70,8 @@ internal sealed partial class MemberLink
                 var (theirTerm, answer) = await sender.SendAsync(ends.Token).ConfigureAwait(false);
                 if (theirTerm > term)
                 {
-                    loop.Answered(term, this, new AppendAnswer(
-                        NodeId, 0, theirTerm, AppendOutcome.Held, 0, 0));
+                    loop.Post(new AppendAnswered(term, this, new AppendAnswer(
+                        NodeId, 0, theirTerm, AppendOutcome.Held, 0, 0)));
                 }
 
                 if (theirTerm > term || answer == SnapshotAnswer.Refused)
@@ -78,7 +79,6 @@ internal sealed partial class MemberLink
                     return 0;
                 }
 
-                peer.Contact.Matched(term, snapshot.Index);
                 return snapshot.Index;
             }
             catch (PgraftException e)
@@ -91,7 +91,7 @@ internal sealed partial class MemberLink
             finally
             {
                 peer.Contact.SendingSnapshot = false;
-                if (loop.Term != term)
+                if (loop.View.WonTerm != term)
                 {
                     hold.Dispose();
                 }

@@ -11,6 +11,7 @@
 // failure and not the member's: another node has it, so this one ends.
 using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Transport;
@@ -23,7 +24,7 @@ namespace PgRaft.Consensus.Replication;
 /// <param name="context">This node.</param>
 /// <param name="loop">Told of what comes of the messages.</param>
 internal sealed partial class MemberLink(
-    Peer peer, ReplicationContext context, ReplicationLoop loop) : IDisposable
+    Peer peer, ReplicationContext context, ConsensusLoop loop) : IMemberLink, IDisposable
 {
     private const int MaxAppendBytes = 1024 * 1024;
 
@@ -32,10 +33,16 @@ internal sealed partial class MemberLink(
     private readonly CancellationTokenSource _closed = new();
     private Outbox _newestOutbox = new(0);
 
-    /// <summary>The member.</summary>
+    /// <inheritdoc/>
     public int NodeId => peer.Address.NodeId;
 
-    /// <summary>Sends a message as the leader of a term.</summary>
+    /// <inheritdoc/>
+    public long AnsweredAt => peer.Contact.LastAnswer;
+
+    /// <inheritdoc/>
+    public long FailedAt => peer.Contact.Presence.FailedAt;
+
+    /// <inheritdoc/>
     public void Send(long term, Message message)
     {
         var outbox = OutboxOf(term);
@@ -68,15 +75,17 @@ internal sealed partial class MemberLink(
         }
     }
 
-    /// <summary>The member has not answered for an election timeout: a connection over which
-    /// nothing has come since is closed.</summary>
+    /// <inheritdoc/>
     public void Stalled()
     {
         peer.Contact.AttemptFailed();
         peer.Consensus.CloseIfSilentFor(TimeSpan.FromMilliseconds(context.ElectionTimeoutMs));
     }
 
-    /// <summary>This node does not lead any more: a snapshot that is being sent ends.</summary>
+    /// <inheritdoc/>
+    public void Matched(bool isMore) => peer.Contact.Matched(isMore);
+
+    /// <inheritdoc/>
     public void EndTerm()
     {
         EndSnapshot();
@@ -112,7 +121,7 @@ internal sealed partial class MemberLink(
         try
         {
             await peer.Consensus.OpenAsync(_closed.Token).ConfigureAwait(false);
-            loop.Ready(term, this);
+            loop.Post(new LinkReady(term, this));
         }
         catch (Exception e) when (e is PeerUnavailableException or OperationCanceledException
             or ObjectDisposedException)
@@ -141,7 +150,7 @@ internal sealed partial class MemberLink(
             }
             else
             {
-                loop.Ready(outbox.Term, this);
+                loop.Post(new LinkReady(outbox.Term, this));
             }
         }
         catch (PgraftException e) when (e.Code == StatusCode.IoError)
@@ -169,7 +178,7 @@ internal sealed partial class MemberLink(
             }
         }
 
-        loop.NotSent(outbox.Term, this);
+        loop.Post(new MessageDeferred(outbox.Term, this));
     }
 
     private bool ReadWhole(long term, Message message, List<LogRecord> batch)
@@ -302,7 +311,7 @@ internal sealed partial class MemberLink(
         long theirTerm = body.Int64();
         bool isRefused = (HeartbeatResult)body.Byte() == HeartbeatResult.Rejected;
         long index = body.Int64();
-        Note(call.Term, theirTerm, call.SentAt);
+        peer.Contact.Answered();
         if (!call.Outbox.IsCatchingUp)
         {
             peer.Contact.RoundTrip.Measured(call.SentAt);
@@ -314,39 +323,32 @@ internal sealed partial class MemberLink(
         }
 
         bool isContact = call.Message.Kind == MessageKind.Contact;
-        if (!isContact && !isRefused && theirTerm <= call.Term)
+        bool isMatch = !isContact && !isRefused && theirTerm <= call.Term;
+        if (isMatch && call.IsAll)
         {
-            peer.Contact.Matched(call.Term, call.LastIndex);
-            if (call.IsAll)
-            {
-                NeedsNoEntries();
-            }
+            NeedsNoEntries();
         }
 
         var outcome = isContact ? AppendOutcome.Held
             : isRefused ? AppendOutcome.Refused
             : call.IsHeld ? AppendOutcome.Held
             : AppendOutcome.Matched;
-        loop.Answered(call.Term, this, new AppendAnswer(
+        loop.Post(new AppendAnswered(call.Term, this, new AppendAnswer(
             NodeId, call.SentAt, theirTerm, outcome, call.Message.PreviousIndex,
-            isContact ? 0 : isRefused ? index : call.LastIndex, peer.Contact.RoundTrip.IsFar));
+            isContact ? 0 : isRefused ? index : call.LastIndex, peer.Contact.RoundTrip.IsFar,
+            peer.ElectionTimeoutMs)));
     }
 
-    private void Note(long term, long theirTerm, long sentAt)
-    {
-        peer.Contact.Answered();
-        if (theirTerm <= term)
-        {
-            peer.Contact.Acknowledged(term, sentAt);
-        }
-    }
+    // Whether the next part may leave.
+    private bool ReportPart(long term, long sentAt, bool isLastNext) => loop.Post(new PartAnswered(
+        term, this, new PartAnswer(NodeId, sentAt, isLastNext, peer.ElectionTimeoutMs)));
 
     private void NotReached(long term)
     {
         _partSize.Missed();
         peer.Contact.AttemptFailed();
         NeedsNoEntries();
-        loop.Failed(term, this);
+        loop.Post(new LinkFailed(term, this));
     }
 
     // What is under way of the frame may not be written yet.

@@ -2,6 +2,10 @@
 // Threading: as the replicator. Failure: none.
 namespace PgRaft.Consensus.Replication;
 
+/// <summary>A copy of what others need of a <see cref="Progress"/>.</summary>
+internal readonly record struct MemberProgress(
+    long MatchIndex, long NextIndex, long AcknowledgedAt);
+
 /// <summary>One member.</summary>
 /// <param name="nodeId">Who it is.</param>
 /// <param name="nextIndex">Where the search for the place begins at which the logs agree.</param>
@@ -58,6 +62,9 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     /// </summary>
     public long AcknowledgedAt { get; private set; }
 
+    /// <summary>For how long after that it refuses its vote; 0 = not known.</summary>
+    public int ElectionTimeoutMs { get; private set; }
+
     /// <summary>Before this time it gets no snapshot: it had no room for the last.</summary>
     public long NoSnapshotBefore { get; set; }
 
@@ -81,18 +88,18 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     }
 
     /// <summary>It has answered a part of what is under way, and the next one leaves.</summary>
-    public void PartAnswered(long partSentAt, long at, bool isLast)
+    public void PartAnswered(in PartAnswer answer, long at)
     {
         // A snapshot begins anew each time: that it began is no reason to try again at once.
-        AcknowledgedAt = Math.Max(AcknowledgedAt, partSentAt);
+        Promised(answer.SentAt, answer.ElectionTimeoutMs);
         SentAt = WaitsSince = at;
-        IsWriting = isLast;
+        IsWriting = answer.IsLastNext;
     }
 
     /// <summary>It has answered something that left at a time.</summary>
-    public void Acknowledged(long messageSentAt)
+    public void Acknowledged(long messageSentAt, int electionTimeoutMs)
     {
-        AcknowledgedAt = Math.Max(AcknowledgedAt, messageSentAt);
+        Promised(messageSentAt, electionTimeoutMs);
         _failures = 0;
     }
 
@@ -107,7 +114,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     /// <summary>It has everything up to an index, if that is not 0.</summary>
     /// <param name="index">The index.</param>
     /// <param name="isFar">Whether it is far away.</param>
-    public void Matched(long index, bool isFar = false)
+    public void Matched(long index, bool isFar)
     {
         // After anything else than this answer, what is under way ends first.
         IsFar = isFar && (IsFar || !IsBusy);
@@ -149,6 +156,14 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
         {
             _failures++;
             IsHeld = IsAway;
+        }
+    }
+
+    private void Promised(long sentAt, int electionTimeoutMs)
+    {
+        if (sentAt >= AcknowledgedAt)
+        {
+            (AcknowledgedAt, ElectionTimeoutMs) = (sentAt, electionTimeoutMs);
         }
     }
 }

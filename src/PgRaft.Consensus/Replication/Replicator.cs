@@ -1,9 +1,10 @@
 // Raft's replication, as the leader of one term does it: who is sent what, what is committed, and
 // whether a majority still follows. A pure state machine: what happens comes in, what is to be done
-// goes out. ReplicationLoop feeds it and carries out its instructions.
+// goes out. ConsensusLoop feeds it and carries out its instructions.
 //
 //   an entry was appended -> a batch leaves (BatchPacer), to each member that is not busy
 //   a member has answered -> its match index grows -> what a majority has on disk is committed
+//                         -> what a majority has acknowledged confirms reads, and renews the lease
 //   writers were answered -> they may write again: the next batch waits for some of them
 //   time has passed       -> heartbeats; without a majority's answers the term ends
 //
@@ -64,8 +65,22 @@ internal sealed class Replicator
     /// <summary>Whether new entries are to wait for others before they are written.</summary>
     public bool WritersAreMany => _pacer.WritersAreMany;
 
+    /// <summary>Until when no other member can lead; 0 = no majority has answered.</summary>
+    public long LeaseEnd { get; private set; }
+
     /// <summary>What is known of a node; null = it is no member.</summary>
-    public Progress? Find(int nodeId) => Array.Find(_members, m => m.NodeId == nodeId);
+    public Progress? Find(int nodeId)
+    {
+        foreach (var member in _members)
+        {
+            if (member.NodeId == nodeId)
+            {
+                return member;
+            }
+        }
+
+        return null;
+    }
 
     /// <summary>These are the members from now on.</summary>
     /// <param name="voters">Who counts: the newest configuration in the log.</param>
@@ -95,10 +110,22 @@ internal sealed class Replicator
         SendToAll(now, todo);
     }
 
-    /// <summary>Nothing is known of a member from now on, nor under way to it. To be followed by
-    /// <see cref="SetMembers"/>.</summary>
-    public void Forget(int nodeId) =>
-        _members = Array.FindAll(_members, m => m.NodeId != nodeId);
+    /// <summary>Nothing is in flight to a member, and its log is unknown. A voter that has only
+    /// moved keeps its promise. To be followed by <see cref="SetMembers"/>.</summary>
+    public void LinkReplaced(int nodeId, bool hasMoved, long now)
+    {
+        if (Find(nodeId) is not { } before)
+        {
+            return;
+        }
+
+        var member = new Progress(nodeId, _termIndex, now);
+        _members[Array.IndexOf(_members, before)] = member;
+        if (hasMoved && before.IsVoter)
+        {
+            member.Acknowledged(before.AcknowledgedAt, before.ElectionTimeoutMs);
+        }
+    }
 
     /// <summary>The log has grown.</summary>
     public void Appended(long now, Instructions todo)
@@ -174,17 +201,17 @@ internal sealed class Replicator
             return;
         }
 
-        member.Acknowledged(answer.SentAt);
+        member.Acknowledged(answer.SentAt, answer.ElectionTimeoutMs);
         switch (answer.Outcome)
         {
             case AppendOutcome.Matched:
-                member.Matched(answer.Index, answer.IsFar);
+                Match(member, answer.Index, answer.IsFar, todo);
                 break;
             case AppendOutcome.Refused:
                 member.Refused(answer.PreviousIndex, answer.Index);
                 break;
             default:
-                member.Matched(answer.Index);
+                Match(member, answer.Index, isFar: false, todo);
                 member.Hold();
                 break;
         }
@@ -195,14 +222,9 @@ internal sealed class Replicator
     }
 
     /// <summary>A member has answered a part of a long append, or of a snapshot.</summary>
-    /// <param name="nodeId">The member.</param>
-    /// <param name="sentAt">When that part left.</param>
-    /// <param name="isLast">Whether the next one is the last.</param>
-    /// <param name="now">When the next one leaves.</param>
-    /// <param name="todo">Receives what is to be done.</param>
-    public void PartAnswered(int nodeId, long sentAt, bool isLast, long now, Instructions todo)
+    public void PartAnswered(in PartAnswer answer, long now, Instructions todo)
     {
-        Find(nodeId)?.PartAnswered(sentAt, now, isLast);
+        Find(answer.NodeId)?.PartAnswered(answer, now);
         Confirm(todo);
     }
 
@@ -253,7 +275,7 @@ internal sealed class Replicator
         member.Ended(now);
         if (index > 0)
         {
-            member.Matched(index);
+            Match(member, index, isFar: false, todo);
         }
         else
         {
@@ -296,6 +318,12 @@ internal sealed class Replicator
         {
             todo.EndTerm(0);
         }
+    }
+
+    private static void Match(Progress member, long index, bool isFar, Instructions todo)
+    {
+        todo.Match = index > 0 ? (member.NodeId, index > member.MatchIndex) : null;
+        member.Matched(index, isFar);
     }
 
     // For its next heartbeat, whatever is under way now. A timer counts whole milliseconds: one for
@@ -440,6 +468,16 @@ internal sealed class Replicator
     private void Confirm(Instructions todo)
     {
         long since = AcknowledgedByMajority();
+        long shortest = _settings.ElectionTimeout;
+        foreach (var member in _members)
+        {
+            if (member.IsVoter && member.ElectionTimeoutMs > 0)
+            {
+                shortest = Math.Min(shortest, member.ElectionTimeoutMs * _settings.Millisecond);
+            }
+        }
+
+        LeaseEnd = LeaderLease.End(since, shortest);
         if (since > _confirmedSince)
         {
             _confirmedSince = since;
@@ -462,30 +500,3 @@ internal sealed class Replicator
         return Majority.Reached(acknowledged[..voters]);
     }
 }
-
-/// <summary>What has become of an append.</summary>
-internal enum AppendOutcome
-{
-    /// <summary>The member has everything up to an index, on disk.</summary>
-    Matched,
-
-    /// <summary>Its log does not agree before these entries.</summary>
-    Refused,
-
-    /// <summary>It has answered, and what follows an index, which may be 0, cannot be sent now.
-    /// </summary>
-    Held,
-}
-
-/// <summary>A member's answer to an append.</summary>
-/// <param name="NodeId">The member.</param>
-/// <param name="SentAt">When the message left.</param>
-/// <param name="Term">Its term.</param>
-/// <param name="Outcome">What it says.</param>
-/// <param name="PreviousIndex">The entry before those that it was sent.</param>
-/// <param name="Index">What it has, or where its log may agree.</param>
-/// <param name="IsFar">Whether the member is so far away that it can be sent more before it has
-/// answered.</param>
-internal readonly record struct AppendAnswer(
-    int NodeId, long SentAt, long Term, AppendOutcome Outcome, long PreviousIndex, long Index,
-    bool IsFar = false);

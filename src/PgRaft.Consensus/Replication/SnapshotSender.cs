@@ -111,7 +111,6 @@ internal sealed class SnapshotSender(
         var answer = (SnapshotAnswer)body.Byte();
         if (theirTerm <= term && answer != SnapshotAnswer.Refused)
         {
-            peer.Contact.Acknowledged(term, sentAt);
             acknowledged(sentAt);
         }
 

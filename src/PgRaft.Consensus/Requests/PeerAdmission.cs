@@ -1,6 +1,6 @@
 // Which members may ask this node for what. A request that is refused ends its connection.
 // Threading: any thread. Failure: InvalidDataException, which says why.
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Transport;
 
@@ -8,7 +8,7 @@ namespace PgRaft.Consensus.Requests;
 
 /// <summary>Refuses requests of nodes that have no business here.</summary>
 internal sealed class PeerAdmission(
-    OwnMembership membership, ActiveConfiguration active, LeaderView view)
+    OwnMembership membership, ActiveConfiguration active, ConsensusLoop loop)
 {
     /// <summary>Refuses whoever does not belong to this node's founding (hazard 12).</summary>
     /// <remarks>Not only at the hello: this node may have founded a cluster, joined one, or gone on
@@ -52,7 +52,7 @@ internal sealed class PeerAdmission(
     /// <remarks><i>Invariant</i>: at most one leader a term (Ongaro 2014 §3.4).</remarks>
     public void RefuseSecondLeader(int sender, long term)
     {
-        int leader = view.LeaderOf(term);
+        int leader = loop.View.LeaderOf(term);
         if (leader != 0 && leader != sender)
         {
             throw new InvalidDataException(

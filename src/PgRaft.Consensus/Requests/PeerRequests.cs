@@ -3,6 +3,7 @@
 // storage error ends the node; everything else ends the connection it came from.
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Metrics;
 using PgRaft.Consensus.Node;
@@ -14,7 +15,7 @@ namespace PgRaft.Consensus.Requests;
 
 /// <summary>Handles members' requests for one node.</summary>
 internal sealed class PeerRequests(
-    EngineLog log, LeaderView view, Greetings greetings, PeerAdmission admission,
+    EngineLog log, ConsensusLoop loop, Greetings greetings, PeerAdmission admission,
     VoteRequests votes, AppendRequests appends, SnapshotRequests snapshots,
     MembershipRequests membership, ClientRequests clients, EarlyCampaign campaign,
     LostMajorityCheck lostMajority, NodeMeters meters, NodeLifetime life)
@@ -45,7 +46,7 @@ internal sealed class PeerRequests(
     public void Answered()
     {
         log.Answered();
-        view.PublishLeaderContact();
+        loop.AnnounceLeaderContact();
     }
 
     /// <inheritdoc/>

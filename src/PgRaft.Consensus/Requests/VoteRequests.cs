@@ -8,6 +8,7 @@
 using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Transport;
@@ -16,7 +17,7 @@ namespace PgRaft.Consensus.Requests;
 
 /// <summary>Answers candidates.</summary>
 internal sealed class VoteRequests(
-    NodeOptions options, EngineLog log, CurrentEngine engine, LeaderView view, LeaseKeeper leases,
+    NodeOptions options, EngineLog log, CurrentEngine engine, ConsensusLoop loop,
     VoteLockout lockout, DiskWatch disk, ConfigurationHistory configurations,
     OwnMembership membership, MembershipKeeper keeper, RequestTurn turn)
 {
@@ -81,7 +82,7 @@ internal sealed class VoteRequests(
             turn.Leave();
         }
 
-        Invariants.LeaseExclusivity(leases.IsHeld, result.Value, result.Term);
+        Invariants.LeaseExclusivity(loop.HoldsLease, result.Value, result.Term);
         answer.Int64(result.Term).Byte(result.Value ? (byte)1 : (byte)0);
     }
 
@@ -93,14 +94,14 @@ internal sealed class VoteRequests(
     // leads itself.
     private bool MayVote()
     {
-        if (!membership.GivesVotes || leases.IsHeld || lockout.IsActive)
+        if (!membership.GivesVotes || loop.HoldsLease || lockout.IsActive)
         {
             return false;
         }
 
         // Hazard 24: the engine keeps faith for its own randomised timeout, so the first candidate
         // would have to wait for the slowest voter. From here on the lower bound has passed.
-        if (view.LeaderTerm is null)
+        if (loop.View.LeaderTerm is null)
         {
             EnginePrivates.ForgetLeaderContact(engine.Value);
         }
@@ -129,7 +130,7 @@ internal sealed class VoteRequests(
     // the same.
     // Source: Ongaro 2014 §4.2.3.
     private bool IsTransferElection(long term, long consentTerm) =>
-        consentTerm != 0 && consentTerm == term - 1 && !leases.IsHeld
+        consentTerm != 0 && consentTerm == term - 1 && !loop.HoldsLease
         && membership.GivesVotes;
 
     // The leader that has consented votes as well. Hazard 24: the engine refuses while it has heard

@@ -53,10 +53,12 @@ public sealed class MoveTests
     {
         if (from != to)
         {
+            long term = from.Node.Log.Term;
             await cluster.UntilAsync(
-                () => to.Node.Status.LeaderId == from.Address.NodeId, "the other to follow");
+                () => from.Node.Loop.ProgressOf(to.Address.NodeId, term).MatchIndex > 0,
+                "the other to follow");
             await from.Node.TransferLeadershipAsync(to.Address.NodeId, TestCluster.Limit);
-            await cluster.UntilAsync(() => to.Node.Leases.IsHeld, "the other to lead");
+            await cluster.UntilAsync(() => to.Node.Loop.HoldsLease, "the other to lead");
         }
     }
 }

@@ -1,6 +1,6 @@
 // Short ways to what tests look at inside a node. Threading: no state. Failure: the node's.
 using PgRaft.Consensus.Engine;
-using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
 
 namespace PgRaft.Consensus.Tests.Cluster;
@@ -13,9 +13,9 @@ internal static class NodeExtensions
 
         public RaftEngine Engine => node.Parts.Member.Engine.Value;
 
-        public LeaderView View => node.Parts.Member.View;
+        public ConsensusLoop Loop => node.Parts.Member.Loop;
 
-        public LeaseKeeper Leases => node.Parts.Member.Leases;
+        public ConsensusView View => node.Loop.View;
 
         public ActiveConfiguration Active => node.Parts.Member.Active;
 

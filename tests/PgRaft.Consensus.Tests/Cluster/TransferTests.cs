@@ -39,7 +39,7 @@ public sealed class TransferTests
             Assert.Equal(0, leader.Node.Status.LeaseDeadlineNs);
             Assert.Equal(target, await cluster.LeaderAsync(otherThan: leader));
             await cluster.UntilAsync(
-                () => target.Node.Leases.IsHeld, "the new leader's lease");
+                () => target.Node.Loop.HoldsLease, "the new leader's lease");
             Assert.InRange(
                 target.Node.Engine.ElectionTimeout.TotalMilliseconds,
                 cluster.ElectionTimeout, cluster.ElectionTimeout * 2);
@@ -177,7 +177,7 @@ public sealed class TransferTests
         var (leader, followers) = await cluster.RolesAsync();
         int target = followers[0].Address.NodeId;
         long term = leader.Node.Status.Term;
-        await cluster.UntilAsync(() => leader.Node.Leases.IsHeld, "the lease");
+        await cluster.UntilAsync(() => leader.Node.Loop.HoldsLease, "the lease");
         network.Cut(leader.Address.NodeId, target);
         using var soon = new CancellationTokenSource(TimeSpan.FromSeconds(3));
         var write = leader.PutAsync("k", "meanwhile", TestCluster.Limit);
@@ -195,7 +195,7 @@ public sealed class TransferTests
         await write;
         await leader.PutAsync("k", "after", TestCluster.Limit);
         Assert.Equal((term, NodeRole.Leader), (leader.Node.Status.Term, leader.Node.Status.Role));
-        await cluster.UntilAsync(() => leader.Node.Leases.IsHeld, "the lease of the same term");
+        await cluster.UntilAsync(() => leader.Node.Loop.HoldsLease, "the lease of the same term");
     }
 
     // It has everything, but it may be dead since: to ask it would cost a term.

@@ -5,6 +5,7 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Tests.Storage;
@@ -101,15 +102,15 @@ internal sealed class ClusterWatcher : IAsyncDisposable
     private void LookAtLeadership(TestNode member, RaftNode node, int nodeId)
     {
         // The clock first: what is seen later was promised no later than this would make it.
-        long nowNs = LeaderLease.ToNs(Stopwatch.GetTimestamp());
-        long clockNs = LeaderLease.ToNs(member.Clock.GetTimestamp());
+        long nowNs = Moment.ToNs(Stopwatch.GetTimestamp());
+        long clockNs = Moment.ToNs(member.Clock.GetTimestamp());
         if (node.View.LeaderTerm is not { } leaderTerm)
         {
             return;
         }
 
         Invariants.Leads(nodeId, leaderTerm.Term);
-        bool IsGivenUp() => node.Leases.CededTerm >= leaderTerm.Term;
+        bool IsGivenUp() => node.View.CededTerm >= leaderTerm.Term;
         bool wasGivenUp = IsGivenUp();
         long deadlineNs = node.Status.LeaseDeadlineNs;
         if (_leasesHold && deadlineNs > clockNs && deadlineNs != LeaderLease.Unlimited

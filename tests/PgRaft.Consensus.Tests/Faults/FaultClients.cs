@@ -37,7 +37,7 @@ internal sealed class FaultClients
     public History History { get; }
 
     /// <summary>Now, on the clock of the history.</summary>
-    public static long NowNs => LeaderLease.ToNs(Stopwatch.GetTimestamp());
+    public static long NowNs => Moment.ToNs(Stopwatch.GetTimestamp());
 
     /// <summary>When the latest of the writes that succeeded was called.</summary>
     public long LastAcknowledgedCallNs => Volatile.Read(ref _lastAcknowledgedCallNs);

@@ -85,8 +85,7 @@ public abstract partial class NodePowerFailure
     {
         while (node.Node.View.LeaderTerm is null && !disk.IsOff)
         {
-            long seen = node.Node.View.Version;
-            var changed = node.Node.View.WaitChangeAsync(seen, TestCluster.Limit);
+            var changed = node.Node.Loop.NextChange().WaitAsync(TestCluster.Limit);
             if (node.Node.View.LeaderTerm is null)
             {
                 await Task.WhenAny(changed, node.Node.Failure);

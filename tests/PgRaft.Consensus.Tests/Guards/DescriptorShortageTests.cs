@@ -35,7 +35,7 @@ public sealed class DescriptorShortageTests
         Assert.Equal(member.NodeId, fixture.Unread[0]);
 
         fixture.Gate.ErrnoOf = _ => 0;
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 4);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 4);
         Assert.Equal([1L, 2, 3, 4], member.Taken.Select(r => r.Index));
         Assert.Empty(fixture.Endings);
     }
@@ -69,7 +69,7 @@ public sealed class DescriptorShortageTests
         Assert.Equal(0, member.Count(MessageType.SnapshotBegin));
 
         fixture.SnapshotGate.ErrnoOf = _ => 0;
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 2);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 2);
     }
 
     [Fact]

@@ -1,6 +1,7 @@
 // Hazards 1, 2 and 16, and the leader's own durability.
 using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Core;
@@ -37,7 +38,7 @@ public sealed class DurabilityGuardTests
         await fixture.Log.WaitCommittedAsync(1, TestCluster.Limit);
         fixture.Gate.Close();
         var pending = fixture.Log.Propose(1, CommandEncoder.KvPut("k"u8, "v"u8))!;
-        fixture.Replication.Appended();
+        fixture.Loop.Post(new EntriesAppended());
         await fixture.Gate.SyncWaits.WaitAsync(TestCluster.Limit);
         fixture.Log.Commit(1, fixture.Configurations.Latest.Configuration, 2);
         Assert.Equal(1, fixture.Log.CommitIndex);

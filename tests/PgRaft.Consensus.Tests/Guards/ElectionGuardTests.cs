@@ -160,9 +160,9 @@ public sealed class ElectionGuardTests
         await asked.Task.WaitAsync(TestCluster.Limit);
         await disk.SyncWaits.WaitAsync(TestCluster.Limit);
         answers.SetResult(true);
-        var contact = node.Node.Others.Find(fake.Address.NodeId)!.Contact;
         await cluster.UntilAsync(
-            () => contact.MatchIndex(node.Node.Log.Term) > 0, "a majority to have its entry");
+            () => node.Node.Loop.ProgressOf(fake.Address.NodeId, node.Node.Log.Term).MatchIndex > 0,
+            "a majority to have its entry");
         Volatile.Write(ref term, node.Node.Log.Term);
         if (isKnown)
         {

@@ -5,6 +5,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using Microsoft.Extensions.Logging.Abstractions;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
 using Xunit;
@@ -22,12 +23,12 @@ public sealed class EntrySendingTests
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 251);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 251);
         Assert.Equal(
             [(250, 1), (20, 100), (120, 100), (220, 31)],
             member.Requests.Where(r => r.Entries > 0).Select(r => (r.Index, r.Entries)));
         Assert.Equal(Enumerable.Range(21, 231), member.Taken.Select(r => (int)r.Index));
-        Assert.Equal(252, fixture.Replication.NextIndexOf(member.NodeId));
+        Assert.Equal(252, member.In(2).NextIndex);
     }
 
     // This node follows another leader by now, and has not stopped leading yet.
@@ -37,16 +38,16 @@ public sealed class EntrySendingTests
         await using var fixture = new LogFixture();
         await using var member = new FakeFollower();
         await fixture.LeadAsync(1, await member.StartAsync(fixture));
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(1) == 1);
+        await TestCluster.UntilAsync(() => member.In(1).MatchIndex == 1);
 
         fixture.Log.ObserveTerm(2);
         await fixture.ReceiveAsync(LogFixture.Record(2, 2));
         int before = member.Requests.Count;
-        fixture.Replication.Appended();
+        fixture.Loop.Post(new EntriesAppended());
 
         await TestCluster.UntilAsync(() => member.Requests.Count > before + 2);
         Assert.Equal([1L], member.Taken.Select(r => r.Index));
-        Assert.Equal(1, member.Contact.MatchIndex(1));
+        Assert.Equal(1, member.In(1).MatchIndex);
     }
 
     // With it in its log it would refuse its vote to those without it, and could not stand.
@@ -74,8 +75,8 @@ public sealed class EntrySendingTests
             () => other.LastIndex == 4 && removed.Requests.Count(r => r.Index == 1) > 2);
         Assert.Equal((1, 0), (removed.LastIndex, fixture.Log.CommitIndex));
 
-        fixture.Replication.SetMembers(
-            fixture.Configurations.Latest.Configuration, links, joiningId: removed.NodeId);
+        fixture.Loop.Post(new MembersChanged(
+            fixture.Configurations.Latest.Configuration, links, JoiningId: removed.NodeId));
         await TestCluster.UntilAsync(() => removed.LastIndex == 4);
         Assert.Equal(4, fixture.Log.CommitIndex);
     }
@@ -94,7 +95,7 @@ public sealed class EntrySendingTests
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 4);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 4);
         Assert.Equal([1L, 2, 3, 4], member.Taken.Select(r => r.Index));
     }
 
@@ -120,7 +121,7 @@ public sealed class EntrySendingTests
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 4);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 4);
     }
 
     [Fact]
@@ -140,7 +141,7 @@ public sealed class EntrySendingTests
 
         absent.Dispose();
         await member.StartAsync(fixture, port: absent.Address.Port);
-        await TestCluster.UntilAsync(() => peer.Contact.MatchIndex(2) == 4);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 4);
         await TestCluster.UntilAsync(() => peer.LastError is null);
     }
 
@@ -161,7 +162,7 @@ public sealed class EntrySendingTests
 
         await TestCluster.UntilAsync(() => !fixture.Endings.IsEmpty);
         Assert.Equal(7, fixture.Endings.First());
-        Assert.Equal(0, member.Contact.AcknowledgedAt(2));
+        Assert.Equal(0, member.In(2).AcknowledgedAt);
     }
 
     // Entries of term 1.

@@ -6,6 +6,7 @@ using System.Collections.Concurrent;
 using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Transport;
@@ -20,6 +21,7 @@ internal sealed class FakeFollower : IAsyncDisposable
     private FakePeer? _fake;
     private Peer? _peer;
     private MemberLink? _link;
+    private ConsensusLoop? _leader;
     private long _lastIndex;
 
     /// <summary>Awaited before a request is looked at.</summary>
@@ -53,8 +55,12 @@ internal sealed class FakeFollower : IAsyncDisposable
     {
         _fake = await FakePeer.StartAsync(AnswerAsync, nodeId, port);
         _peer = _fake.Dial();
+        _leader = leader.Loop;
         return _link = leader.NewLink(_peer);
     }
+
+    /// <summary>How far it is, as the leader of a term knows.</summary>
+    public MemberProgress In(long term) => _leader!.ProgressOf(NodeId, term);
 
     public int Count(MessageType type) => _requests.Count(r => r.Type == type);
 

@@ -39,10 +39,10 @@ public sealed class LeaseSendTimeTests
             new LogRecord(1, 1, EntryKind.Command, new byte[100_000]));
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 2);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 2);
 
         Assert.Equal(inParts, member.Count(MessageType.AppendPart) > 1);
-        Assert.InRange(member.Contact.AcknowledgedAt(2), 1, Volatile.Read(ref arrived));
+        Assert.InRange(member.In(2).AcknowledgedAt, 1, Volatile.Read(ref arrived));
     }
 
     [Fact]
@@ -70,6 +70,6 @@ public sealed class LeaseSendTimeTests
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
         await last.Task.WaitAsync(TestCluster.Limit);
 
-        Assert.InRange(member.Contact.AcknowledgedAt(2), 1, Volatile.Read(ref arrived));
+        Assert.InRange(member.In(2).AcknowledgedAt, 1, Volatile.Read(ref arrived));
     }
 }

@@ -6,7 +6,9 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using Microsoft.Extensions.Logging.Abstractions;
 using PgRaft.Consensus.Apply;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
+using PgRaft.Consensus.Metrics;
 using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
@@ -26,7 +28,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
     private readonly SegmentedLog _records;
     private readonly SnapshotStore _snapshots;
     private readonly Applier _applier;
-    private readonly Lazy<ReplicationLoop> _replication;
+    private readonly Lazy<ConsensusLoop> _loop;
 
     public LogFixture(int segmentBytes = LogOptions.DefaultSegmentBytes, GatedIo? gate = null)
     {
@@ -46,7 +48,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
         Log = new EngineLog(
             Path.Combine(_directory, "engine"), _records, terms, _snapshots, Configurations,
             _applier);
-        _replication = new Lazy<ReplicationLoop>(NewReplication);
+        _loop = new Lazy<ConsensusLoop>(NewLoop);
         _applier.Start();
     }
 
@@ -60,7 +62,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
     public GatedIo TermGate { get; } = new();
 
     /// <summary>Leads once it is told to, with the times that the test has set.</summary>
-    public ReplicationLoop Replication => _replication.Value;
+    public ConsensusLoop Loop => _loop.Value;
 
     /// <summary>The later terms for which it gave up, or 0 for want of a majority.</summary>
     public ConcurrentQueue<long> Endings { get; } = [];
@@ -173,8 +175,8 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
         await Engine.AppendAsync(new EmptyLogEntry { Term = term }, TestCluster.Limit);
         var voters = VotersOf([SelfId, .. links.Select(l => l.NodeId)]);
         Configurations.Rebase(Log.CommitIndex, voters);
-        Replication.SetMembers(voters, links, joiningId: 0);
-        Replication.Lead(term);
+        Loop.Post(new MembersChanged(voters, links, JoiningId: 0));
+        Loop.Post(new ElectionWon(term));
     }
 
     /// <summary>A configuration of these nodes, which are not called by it.</summary>
@@ -202,7 +204,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
             CannotRead = (nodeId, _) => Unread.Add(nodeId),
             SnapshotIsUnreadable = _applier.SnapshotIsUnreadable,
         },
-        Replication);
+        Loop);
 
     /// <summary>A peer as the engine knows it.</summary>
     public RemoteMember NewMember(FakePeer fake)
@@ -220,18 +222,16 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
     public void ToldRemoved(long configurationIndex, int teller) =>
         Removals.Add((configurationIndex, teller));
 
-    private ReplicationLoop NewReplication()
+    private ConsensusLoop NewLoop()
     {
         var settings = new ReplicationSettings(
             Clock.TimestampFrequency / 1000.0, HeartbeatMs, ElectionTimeoutMs);
-        var replication = new ReplicationLoop(SelfId, Log, Clock, settings)
-        {
-            Confirmed = Acknowledged.Add,
-            TermEnds = (_, laterTerm) => Endings.Enqueue(laterTerm),
-        };
-        Log.Written = replication.Written;
-        Log.Gathers = () => replication.WritersAreMany;
-        return replication;
+        var loop = new ConsensusLoop(SelfId, Log, Clock, settings, new NodeMeters());
+        loop.Confirmed += Acknowledged.Add;
+        loop.TermEnds += (_, laterTerm) => Endings.Enqueue(laterTerm);
+        Log.Written = () => loop.Post(new EntriesWritten());
+        Log.Gathers = () => loop.WritersAreMany;
+        return loop;
     }
 
     public async ValueTask DisposeAsync()
@@ -240,7 +240,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
         SnapshotGate.Open();
         TermGate.Open();
         await _applier.DisposeAsync();
-        Replication.Dispose();
+        Loop.Dispose();
 
         // What was received last may have been awaited on the log's own thread.
         await DedicatedThread.SwitchTo();

@@ -90,7 +90,7 @@ public sealed class LogRetentionTests
         // Under load there is always more by the time of the answer.
         Assert.NotNull(fixture.Log.Propose(2, "x"u8));
         appended.SetResult();
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == Entries + 1);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == Entries + 1);
         await TestCluster.UntilAsync(() => fixture.Log.Retention.First == long.MaxValue);
         Assert.Equal(Entries + 1, member.LastIndex);
     }

@@ -2,6 +2,7 @@
 // Threading: one leader or member a test. Failure: the deadline of a wait.
 using System.Collections.Concurrent;
 using DotNext.Net.Cluster.Consensus.Raft;
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
@@ -23,7 +24,7 @@ public sealed class LongAppendTests
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 2);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 2);
         Assert.Equal(Large.Payload, member.Taken.First().Payload);
         int parts = member.Count(MessageType.AppendPart);
         Assert.InRange(parts, 2, 20);
@@ -51,7 +52,7 @@ public sealed class LongAppendTests
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 2);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 2);
         Assert.Equal(1, member.Count(MessageType.AppendPart));
     }
 
@@ -77,7 +78,7 @@ public sealed class LongAppendTests
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == 2);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 2);
         Assert.Equal(Large.Payload, member.Taken.First().Payload);
         int[] sent = [.. offsets];
         Assert.Equal(sent[2], sent[3]);
@@ -99,11 +100,11 @@ public sealed class LongAppendTests
         await fixture.LeadAsync(2, link);
         await TestCluster.UntilAsync(() => member.Count(MessageType.AppendPart) == 1);
 
-        fixture.Replication.Follow();
+        fixture.Loop.Post(new SteppedDown());
         held.SetResult();
         await fixture.LeadAsync(3, link);
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(3) == 3);
+        await TestCluster.UntilAsync(() => member.In(3).MatchIndex == 3);
         Assert.Single(
             member.Requests, r => r.Type == MessageType.AppendPart && r.Term == 2);
     }

@@ -1,4 +1,4 @@
-// What a node measures and what it knows of the majority: figures that are real, and end.
+// What a node measures: figures that are real, and end.
 using System.Diagnostics;
 using PgRaft.Consensus.Leadership;
 using PgRaft.Consensus.Storage;
@@ -81,70 +81,6 @@ public sealed class MeasurementTests
 
         Assert.InRange(times.MeanMs!.Value, 1, 3);
         Assert.Equal(302, times.Count);
-    }
-
-    [Theory]
-    [InlineData(3, 2, true)] // of three, two do not answer: with this node one is left
-    [InlineData(3, 1, false)] // one may still answer
-    [InlineData(5, 2, false)]
-    [InlineData(5, 3, true)]
-    [InlineData(4, 2, true)] // two of four are no majority
-    [InlineData(1, 0, false)]
-    public void AMajorityIsMissingWhenTooManyWereAskedInVain(
-        int members, int unreachable, bool isLost)
-    {
-        var view = new QuorumView(1000, _clock);
-        view.Asked(members, unreachable, [1, 4]);
-        Assert.Equal(isLost, view.LostUntilNs > LeaderLease.ToNs(_clock.GetTimestamp()));
-        Assert.Equal([1, 4], view.Live!.NodeIds);
-    }
-
-    [Fact]
-    public void WhatWasLostIsForgottenWithALeaderAndWithTime()
-    {
-        var view = new QuorumView(1000, _clock);
-        Assert.Equal((0, null), (view.LostUntilNs, view.Live));
-        view.Asked(3, 2, [1]);
-        view.Follows();
-        Assert.Equal((0, null), (view.LostUntilNs, view.Live));
-        view.Asked(3, 2, [1]);
-        view.Leads([1, 2]);
-        Assert.Equal((0, 2), (view.LostUntilNs, view.Live?.NodeIds.Length));
-        view.Asked(3, 2, [1]);
-        _clock.Pass(4001);
-        Assert.True(view.LostUntilNs < LeaderLease.ToNs(_clock.GetTimestamp()));
-    }
-
-    // Not how many they are: one may come for another.
-    [Fact]
-    public void TheLiveMembersAreWhatTheyAreSinceTheyWereOthers()
-    {
-        var view = new QuorumView(1000, _clock);
-        view.Leads([1, 2]);
-        long first = view.Live!.SinceNs;
-        Assert.Equal(LeaderLease.ToNs(_clock.GetTimestamp()), first);
-        _clock.Pass(5);
-        view.Leads([1, 2]);
-        Assert.Equal(first, view.Live.SinceNs);
-        view.Leads([1, 3]);
-        Assert.Equal(LeaderLease.ToNs(_clock.GetTimestamp()), view.Live.SinceNs);
-    }
-
-    [Fact]
-    public void AFailureCountsUntilTheNextAnswerAndForAWhile()
-    {
-        var time = TimeSpan.FromSeconds(2);
-        var contact = new PeerContact(_clock, time);
-        Assert.False(contact.FailedWithin(time));
-        contact.AttemptFailed();
-        Assert.True(contact.FailedWithin(time));
-        _clock.Pass(1);
-        contact.Answered();
-        Assert.False(contact.FailedWithin(time));
-        _clock.Pass(1);
-        contact.AttemptFailed();
-        _clock.Pass(2001);
-        Assert.False(contact.FailedWithin(time));
     }
 
     private void Answer(RoundTrip trip, int ms)

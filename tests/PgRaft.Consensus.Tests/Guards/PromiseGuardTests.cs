@@ -75,11 +75,11 @@ public sealed class PromiseGuardTests
             () => leader.Active.IsSettled, "the change to take effect");
 
         var limit = TestCluster.Limit;
-        while (leader.Leases.IsHeld)
+        while (leader.Loop.HoldsLease)
         {
             limit.ThrowIfCancellationRequested();
             long deadline = leader.Status.LeaseDeadlineNs;
-            long now = LeaderLease.ToNs(Stopwatch.GetTimestamp());
+            long now = Moment.ToNs(Stopwatch.GetTimestamp());
             Assert.InRange(deadline, 0, now + (shorterMs * 1_000_000L));
         }
     }

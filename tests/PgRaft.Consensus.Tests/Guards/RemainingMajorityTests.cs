@@ -180,9 +180,9 @@ public sealed class RemainingMajorityTests
 
         long asked = TimeProvider.System.GetTimestamp();
         var removal = leader.RemoveMemberAsync(3, token);
-        var contact = leader.Others.Find(3)!.Contact;
         await cluster.UntilAsync(
-            () => contact.AcknowledgedAt(leader.Log.Term) >= asked, "the leader to be confirmed");
+            () => leader.Loop.ProgressOf(3, leader.Log.Term).AcknowledgedAt >= asked,
+            "the leader to be confirmed");
         await cluster[1].PutAsync("beside", "the removal", TestCluster.Limit);
         Assert.False(removal.IsCompleted);
         return removal;

@@ -1,5 +1,6 @@
 // A member that moves, or is removed and added again, while a message to it is under way.
 // Threading: one leader, its member is played, at two addresses. Failure: the deadline of a wait.
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Transport;
 using PgRaft.Core.Commands;
@@ -31,17 +32,17 @@ public sealed class ReplacedLinkTests
 
         // What is under way to the old address does not keep the new one waiting.
         var link = await after.StartAsync(fixture);
-        fixture.Replication.SetMembers(
-            LogFixture.VotersOf(LogFixture.SelfId, after.NodeId), [link], joiningId: 0);
+        fixture.Loop.Post(new MembersChanged(
+            LogFixture.VotersOf(LogFixture.SelfId, after.NodeId), [link], JoiningId: 0));
         await TestCluster.UntilAsync(() => after.Count(MessageType.Append) == 1);
 
         // Nor does its end make room for another message to the new one.
         await before.DisposeAsync();
         answers.SetResult();
-        await TestCluster.UntilAsync(() => after.Contact.MatchIndex(1) == 1);
+        await TestCluster.UntilAsync(() => after.In(1).MatchIndex == 1);
         Assert.NotNull(fixture.Log.Propose(1, CommandEncoder.KvPut("k"u8, "v"u8)));
-        fixture.Replication.Appended();
-        await TestCluster.UntilAsync(() => after.Contact.MatchIndex(1) == 2);
+        fixture.Loop.Post(new EntriesAppended());
+        await TestCluster.UntilAsync(() => after.In(1).MatchIndex == 2);
 
         Assert.Equal(2, after.Count(MessageType.Append));
     }

@@ -269,7 +269,7 @@ public sealed class RequestGuardTests
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
-        await cluster.UntilAsync(() => leader.Node.Leases.IsHeld, "the lease");
+        await cluster.UntilAsync(() => leader.Node.Loop.HoldsLease, "the lease");
         long term = leader.Node.Status.Term;
         await using var channel = leader.CallAs(followers[1].Address.NodeId);
         var (_, granted) = await VoteAsync(channel, term + 1, 1000, term, consentTerm: term);

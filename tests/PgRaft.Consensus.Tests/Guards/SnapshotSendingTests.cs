@@ -2,6 +2,7 @@
 // ends meanwhile.
 //
 // Threading: one leader a test, its member is played. Failure: the deadline of a wait.
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Transport;
@@ -23,7 +24,7 @@ public sealed class SnapshotSendingTests
 
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(2) == Covered + 1);
+        await TestCluster.UntilAsync(() => member.In(2).MatchIndex == Covered + 1);
         Assert.Equal([Covered + 1L], member.Taken.Select(r => r.Index));
         Assert.Equal(1, member.Count(MessageType.SnapshotBegin));
         Assert.InRange(member.Count(MessageType.SnapshotChunk), 2, 100_000 / PieceBytes);
@@ -60,12 +61,12 @@ public sealed class SnapshotSendingTests
 
         if (isTerm)
         {
-            fixture.Replication.Follow();
+            fixture.Loop.Post(new SteppedDown());
         }
         else
         {
-            fixture.Replication.SetMembers(
-                LogFixture.VotersOf(LogFixture.SelfId), [], joiningId: 0);
+            fixture.Loop.Post(new MembersChanged(
+                LogFixture.VotersOf(LogFixture.SelfId), [], JoiningId: 0));
             link.Dispose();
         }
 
@@ -86,7 +87,7 @@ public sealed class SnapshotSendingTests
         await fixture.LeadAsync(2);
         if (isTerm)
         {
-            fixture.Replication.Follow();
+            fixture.Loop.Post(new SteppedDown());
         }
         else
         {
@@ -128,7 +129,7 @@ public sealed class SnapshotSendingTests
         Assert.All(
             member.Requests.Where(r => r.Type == MessageType.Append).Skip(1),
             heartbeat => Assert.Equal((Covered, 0), (heartbeat.Index, heartbeat.Entries)));
-        Assert.Equal(0, member.Contact.MatchIndex(2));
+        Assert.Equal(0, member.In(2).MatchIndex);
         Assert.Contains(2, fixture.Acknowledged);
         Assert.Empty(fixture.Endings);
     }

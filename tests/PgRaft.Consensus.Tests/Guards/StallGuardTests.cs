@@ -43,7 +43,7 @@ public sealed class StallGuardTests
             Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(10));
             await cluster.UntilAsync(
                 () => cluster.Said(IsDiskStalled).Count > 0, "the old leader to say why");
-            Assert.False(leader.Node.Leases.IsHeld, "The stalled node still holds a lease.");
+            Assert.False(leader.Node.Loop.HoldsLease, "The stalled node still holds a lease.");
         }
         finally
         {

@@ -50,7 +50,7 @@ internal sealed class TakingPeer : IAsyncDisposable
         cluster.Found([cluster.Add(1).Address, fake.Address]);
         await cluster[1].StartAsync(TestCluster.Limit);
         await cluster.LeaderAsync();
-        await cluster.UntilAsync(() => cluster[1].Node.Leases.IsHeld, "the lease");
+        await cluster.UntilAsync(() => cluster[1].Node.Loop.HoldsLease, "the lease");
         return taking;
     }
 

@@ -1,6 +1,7 @@
 // A node that leads again while a message of its earlier leadership is still under way.
 //
 // Threading: one leader, its member is played. Failure: the deadline of a wait.
+using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Tests.Storage;
@@ -35,12 +36,12 @@ public sealed class TermChangeTests
         fixture.Gate.Close();
         await fixture.LeadAsync(2, link);
         await TestCluster.UntilAsync(() => Volatile.Read(ref reads) == 1);
-        fixture.Replication.Follow();
+        fixture.Loop.Post(new SteppedDown());
         await fixture.LeadAsync(3, link);
         await TestCluster.UntilAsync(() => Volatile.Read(ref reads) == 2);
         fixture.Gate.Open();
 
-        await TestCluster.UntilAsync(() => member.Contact.MatchIndex(3) == Entries + 2);
+        await TestCluster.UntilAsync(() => member.In(3).MatchIndex == Entries + 2);
         var taken = member.Taken.Where(r => r.Kind == EntryKind.Command).ToArray();
         Assert.All(taken, entry => Assert.Equal(entry.Index, entry.Payload.Span[0]));
         Assert.All(taken, entry => Assert.Equal(EntryBytes, entry.Payload.Length));

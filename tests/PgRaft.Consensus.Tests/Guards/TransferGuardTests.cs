@@ -28,7 +28,7 @@ public sealed class TransferGuardTests
         peer.OnTimeoutNow = (asked, answer, _) =>
         {
             seenWhenAsked = [.. published];
-            heldWhenAsked = leader.Leases.IsHeld;
+            heldWhenAsked = leader.Loop.HoldsLease;
             answer.Int64(asked).Byte(1);
             return ValueTask.CompletedTask;
         };
@@ -45,7 +45,7 @@ public sealed class TransferGuardTests
         var since = published.Skip(seenWhenAsked.Length).ToArray();
         Assert.Contains(since, s => s.Term == term);
         Assert.DoesNotContain(since, s => s.Term == term && s.LeaseNs != 0);
-        await peer.Cluster.UntilAsync(() => leader.Leases.IsHeld, "the lease of the next term");
+        await peer.Cluster.UntilAsync(() => leader.Loop.HoldsLease, "the lease of the next term");
         Assert.Equal(term + 1, leader.Status.Term);
         Assert.Equal((term + 1, term), peer.Votes.Last());
     }
@@ -119,7 +119,7 @@ public sealed class TransferGuardTests
         Assert.Equal(StatusCode.NotDone, error.Code);
         await peer.Leader.PutAsync("k", "v", TestCluster.Limit);
         Assert.Equal(term, peer.Leader.Node.Status.Term);
-        Assert.True(peer.Leader.Node.Leases.IsHeld);
+        Assert.True(peer.Leader.Node.Loop.HoldsLease);
     }
 
     [Fact]

@@ -18,6 +18,6 @@ public sealed class WonElectionTests
 
         node.Parts.Leader.Leadership.Begin();
 
-        Assert.Equal(0, node.Parts.Member.Replication.Term);
+        Assert.Equal(0, node.View.WonTerm);
     }
 }

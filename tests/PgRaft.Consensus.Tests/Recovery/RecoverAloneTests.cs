@@ -134,7 +134,7 @@ public sealed class RecoverAloneTests
         await Task.WhenAll(followers.Select(f => f.StopAsync()));
         await cluster.UntilAsync(
             () => leader.Node.Status.LeaseDeadlineNs
-                < LeaderLease.ToNs(TimeProvider.System.GetTimestamp()),
+                < Moment.ToNs(TimeProvider.System.GetTimestamp()),
             "the lease to end");
         await leader.Node.RecoverAloneAsync(TestCluster.Limit);
         await leader.PutAsync("alone", "it", TestCluster.Limit);

@@ -1,4 +1,4 @@
-// A replicator with a clock of its own, driven as ReplicationLoop drives it: one step at a time,
+// A replicator with a clock of its own, driven as ConsensusLoop drives it: one step at a time,
 // and a tick when the timer goes off that it has asked for.
 // Threading: one test. Failure: none.
 using PgRaft.Consensus.Membership;

@@ -18,6 +18,7 @@
 //   failed 2, ready 2             it cannot be reached, or has just been connected to
 //   snapshot 2 installed 40       it has a snapshot; 0 = it had no room
 //   ask                           a read waits for the answers of a majority
+//   lease                         shows when the lease ends
 //   tick 100                      100 ms pass, with every tick that was asked for
 //
 // Times are those since the beginning, in ms; a heartbeat is due every 100 ms, and an election
@@ -91,6 +92,12 @@ internal sealed class ReplicatorScript
             case "append":
                 Append(_words.Length > 1 ? Number(1) : 1);
                 break;
+            case "lease":
+                long end = _leader.Replicator.LeaseEnd;
+                _output.Append(end == 0 ? "  none\n"
+                    : end == LeaderLease.Unlimited ? "  unlimited\n"
+                    : $"  until {Since(end)} ms\n");
+                break;
             case "tick":
                 Pass(Number(1));
                 break;
@@ -120,7 +127,7 @@ internal sealed class ReplicatorScript
                     break;
                 case "part":
                     _sentAt[node] = now;
-                    replicator.PartAnswered(node, sentAt, isLast: false, now, todo);
+                    replicator.PartAnswered(new(node, sentAt, IsLastNext: false), now, todo);
                     break;
                 case "unsent":
                     replicator.NotSent(node, now, todo);

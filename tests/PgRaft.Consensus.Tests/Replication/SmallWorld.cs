@@ -344,7 +344,7 @@ internal sealed class SmallWorld
         });
     }
 
-    // As ReplicationLoop does, and EngineLog.Commit.
+    // As ConsensusLoop does, and EngineLog.Commit.
     private void CarryOut()
     {
         var todo = _leader.Todo;
@@ -364,13 +364,12 @@ internal sealed class SmallWorld
 
         if (_readAt != 0 && todo.ConfirmedSince >= _readAt)
         {
-            Require(
-                _known.Addresses.Count(a => a.NodeId == DrivenReplicator.SelfId
-                    || _followers[a.NodeId - 2].HeardAt >= _readAt) > _known.Count / 2,
-                "a read is confirmed by a majority");
+            Require(HasMajorityHeard(_readAt), "a read is confirmed by a majority");
             _readAt = 0;
         }
 
+        long leaseBegan = _leader.Replicator.LeaseEnd - (8 * Heartbeat);
+        Require(HasMajorityHeard(leaseBegan), "a majority has promised the lease");
         Require(!todo.EndsTerm, "the term goes on");
         Require(
             _known.Count == 1
@@ -381,6 +380,9 @@ internal sealed class SmallWorld
             Send(_followers[message.NodeId - 2], message);
         }
     }
+
+    private bool HasMajorityHeard(long since) => _known.Count / 2 < _known.Addresses.Count(
+        a => a.NodeId == DrivenReplicator.SelfId || _followers[a.NodeId - 2].HeardAt >= since);
 
     // As MemberLink does.
     private void Send(Follower follower, Message message)

@@ -171,7 +171,7 @@ public class RequestMetricTests
     }
 
     // The clock of deadlines.
-    private static long NowNs() => LeaderLease.ToNs(TimeProvider.System.GetTimestamp());
+    private static long NowNs() => Moment.ToNs(TimeProvider.System.GetTimestamp());
 
     private static async Task StateAsync(HttpHost host, string state, bool isUp)
     {

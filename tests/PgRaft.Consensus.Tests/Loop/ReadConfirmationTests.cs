@@ -1,9 +1,9 @@
 // Which answers of a majority confirm a read.
 // Threading: none. Failure: asserts.
-using PgRaft.Consensus.Replication;
+using PgRaft.Consensus.Loop;
 using Xunit;
 
-namespace PgRaft.Consensus.Tests.Guards;
+namespace PgRaft.Consensus.Tests.Loop;
 
 public sealed class ReadConfirmationTests
 {
