@@ -68,3 +68,21 @@ GRANT EXECUTE ON FUNCTION
 	pgraft_configure_failover(text, integer, interval, bigint), pgraft_detach()
 	TO pgraft_admin;
 GRANT SELECT ON pgraft.cluster, pgraft.failover TO pgraft_monitor;
+
+-- Functions of 1.0, in the terms of the glossary.
+COMMENT ON FUNCTION pgraft.get_findings() IS
+	'findings about settings and measurements, for pgraft.settings_check';
+COMMENT ON FUNCTION pgraft.get_endpoint_health() IS
+	'whether each member is alive as seen from this one, and since when; null where unknown';
+COMMENT ON FUNCTION pgraft_init() IS
+	'creates a cluster with this node as its only member, on an empty pgraft.data_dir; true once this node leads';
+COMMENT ON FUNCTION pgraft_add_node(integer, text, integer) IS
+	'on the leader: sends the node the log, then makes it a member; true once that is committed; fails after pgraft.request_timeout without progress';
+COMMENT ON FUNCTION pgraft_test() IS
+	'self-test: flushes a file in pgraft.data_dir, and has a majority confirm a read';
+COMMENT ON FUNCTION pgraft_backup_info(text) IS
+	'verifies the checksum of a whole backup file, and describes it; needs pg_read_server_files too';
+COMMENT ON FUNCTION pgraft_restore(text) IS
+	'creates a new cluster from a backup, with this node as its only member, on an empty pgraft.data_dir; true once this node leads; needs pg_read_server_files too';
+COMMENT ON FUNCTION pgraft_recover_cluster(text) IS
+	'after a majority is lost permanently: makes this node the only member; confirm must equal pgraft.cluster_id; true once this node leads';

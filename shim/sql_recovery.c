@@ -154,7 +154,7 @@ pgraft_recover_cluster(PG_FUNCTION_ARGS)
 					last_index),
 			 errdetail("This node continues alone with its whole log, known to be committed up to index "
 					   INT64_FORMAT ".", commit_index),
-			 errhint("Delete the data directories of the lost members before a server starts on "
-					 "them, then add new members with pgraft_add_node().")));
+			 errhint("Delete pgraft.data_dir on the lost members before their servers start "
+					 "again, then add new members with pgraft_add_node().")));
 	PG_RETURN_BOOL(result);
 }

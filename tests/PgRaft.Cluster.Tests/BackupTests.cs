@@ -85,7 +85,7 @@ public sealed class BackupTests : ServerTest
         await RefusedAsync(server, await PutFileAsync("text", [.. "# not one"u8]), "is damaged");
         await RefusedAsync(server, Path.Combine(directory, "missing"), "No such file");
         var foreign = await WaitingServerAsync(s => s.Settings["pgraft.cluster_id"] = "'other'");
-        await RefusedAsync(foreign, good, "is of cluster \"test-cluster\"");
+        await RefusedAsync(foreign, good, "belongs to cluster \"test-cluster\"");
         Assert.Equal(before, FilesOf(server));
 
         await RestoreAsync(server, good);

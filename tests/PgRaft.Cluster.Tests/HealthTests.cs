@@ -287,6 +287,6 @@ public sealed partial class HealthTests : ServerTest
             said => said == answer);
     }
 
-    [GeneratedRegex(@"^warning\|short for a latency of ([0-9.]+) ms to node 2\|")]
+    [GeneratedRegex(@"^warning\|too short for a round trip of ([0-9.]+) ms to node 2\|")]
     private static partial Regex ShortFor();
 }

@@ -77,7 +77,7 @@ public sealed class StatusPageMembersTests : StatusPageTest
                 "warning members: an even number tolerates no more failures than 1. Add or ",
                 "warning pgraft.election_timeout: less than 10 times \"pgraft.heartbeat_interval\" "
                     + "(300 ms): ",
-                "warning pgraft.election_timeout: short for a latency of ",
+                "warning pgraft.election_timeout: too short for a round trip of ",
                 "notice pgraft.data_dir: inside the data directory",
                 "warning pgraft.tls_enabled: members communicate over a network without",
                 "warning pgraft.heartbeat_interval: pending restart: ",

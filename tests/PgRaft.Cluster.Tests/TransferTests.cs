@@ -114,7 +114,7 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
             Assert.Equal(others.Select(s => s.NodeId), await Members.IdsAsync(next));
             Assert.Equal("REMOVED", await leader.WorkerStateAsync());
             await HistoryEndsAsync(
-                leader, "passive|the node is not a voter of the configuration");
+                leader, "passive|the node is not a voting member");
             Assert.Contains(
                 "this node gave up leadership to hand it over",
                 await leader.RowsAsync("SELECT cause FROM pgraft.history"));

@@ -76,7 +76,7 @@ public sealed class MixedClusterTests : ServerTest
         var cluster = await MixedAsync();
         var leader = await LedByAsync(cluster, 2);
         await FoundAsync(
-            leader, "data version", "3|notice|older than this node could write: node 1: reads 3");
+            leader, "data version", "3|notice|an older one is still in use: node 1: reads 3");
         await leader.PutAsync("while", "mixed");
         await cluster.AgreedStateAsync();
 

@@ -311,7 +311,7 @@ internal sealed partial class EngineLog
         return changed;
     }
 
-    // Hazard 1: nothing is acknowledged before it is on disk. Not cancellable: the entries are in
+    // Nothing is acknowledged before it is on disk. Not cancellable: the entries are in
     // the log whether or not anybody still waits.
     private async ValueTask SyncReceivedAsync(long lastIndex, bool isNewConfiguration)
     {

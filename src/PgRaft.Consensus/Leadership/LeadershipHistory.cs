@@ -102,10 +102,10 @@ internal sealed class LeadershipHistory(TimeProvider clock, NodeMeters meters)
     {
         NodeRole.Leader => "this node won the election",
         NodeRole.Candidate => "heard from no leader within the election timeout",
-        NodeRole.Waiting => "the node holds no configuration",
-        NodeRole.Passive => "the node is not a voter of the configuration",
+        NodeRole.Waiting => "the node belongs to no cluster",
+        NodeRole.Passive => "the node is not a voting member",
         _ when before == NodeRole.Leader => "this node's leadership ended",
-        _ when before != NodeRole.Candidate => "the node is a voter of the configuration",
+        _ when before != NodeRole.Candidate => "the node is a voting member",
         _ when leaderId != 0 => $"node {leaderId} won the election",
         _ => "the election was lost",
     };

@@ -166,7 +166,7 @@ internal sealed partial class LeadershipTransfer(
         catch (OperationCanceledException)
         {
             throw Unknown(
-                $"Node {target.Address.NodeId} was asked to take over leadership, and may still.");
+                $"Node {target.Address.NodeId} was asked to take over, and may still do so.");
         }
     }
 

@@ -14,9 +14,8 @@ internal sealed partial class Founding(
     ConsensusLoop loop, RequestTurn turn, NodeLifetime life, ILogger logger)
 {
     private const string Hint =
-        "pgraft.initial_cluster or an earlier call has created it, see pgraft_get_nodes(). A node "
-        + "that is to join another cluster must be removed from this one first, and then start "
-        + "with an empty pgraft.data_dir.";
+        "pgraft.initial_cluster or an earlier call has created it, see pgraft_get_nodes(). To join "
+        + "another cluster, remove this node from this one and empty its pgraft.data_dir.";
 
     /// <summary>As <see cref="IRaftNode.BootstrapAsync"/>.</summary>
     public async Task BootstrapAsync(CancellationToken token)

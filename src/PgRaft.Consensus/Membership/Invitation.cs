@@ -19,7 +19,7 @@ internal static class Invitation
         "Install this cluster's release of pgraft there, restart that server, and add it again.";
 
     private const string FoundingHint =
-        "It has created a cluster of its own, and has entries of it. If they are not needed, stop "
+        "It has created a cluster of its own, with log entries. If they are not needed, stop "
         + "its server, remove pgraft.initial_cluster from its settings, empty its pgraft.data_dir, "
         + "start it, and add it again.";
 
@@ -176,11 +176,11 @@ internal static class Invitation
         {
             string reason = theirTerm > term
                 ? $"It has seen term {theirTerm}, and this cluster is in term {term}."
-                : "It has the log of another cluster or of an earlier incarnation, or knows a "
+                : "It has the log of another cluster or of an earlier membership, or knows a "
                     + "later configuration than this leader.";
             throw new PgraftException(
                 StatusCode.WrongState, $"node {nodeId} cannot be added", reason,
-                "Its pgraft.data_dir belongs to an earlier incarnation of this node. Stop its "
+                "Its pgraft.data_dir is left from an earlier cluster or membership. Stop its "
                 + "server, empty that directory, and add the node again.");
         }
     }

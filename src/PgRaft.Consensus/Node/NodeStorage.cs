@@ -138,8 +138,7 @@ internal sealed class NodeStorage : IDisposable
                 $"the stored term in \"{directory}\" is {terms.Term}, "
                 + $"but its log has entries of term {lastTerm}",
                 "The term file was lost or replaced by an older one.",
-                "Remove this node from the cluster, empty the directory, "
-                + "and add it with a new node_id.");
+                "Remove this node from the cluster, empty its pgraft.data_dir, and add it again.");
         }
     }
 

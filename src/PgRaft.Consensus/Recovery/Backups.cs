@@ -73,7 +73,7 @@ internal sealed class Backups(
         {
             throw new PgraftException(
                 StatusCode.BadArgument,
-                $"backup \"{path}\" is of cluster \"{info.ClusterId}\"",
+                $"backup \"{path}\" belongs to cluster \"{info.ClusterId}\"",
                 $"This server is configured for cluster \"{options.ClusterId}\".",
                 "Choose a backup of this cluster, or correct pgraft.cluster_id.");
         }

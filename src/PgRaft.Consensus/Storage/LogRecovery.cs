@@ -47,8 +47,8 @@ internal sealed class LogRecovery(LogOptions options)
             throw StorageErrors.Damaged(
                 PathOf(newest),
                 0,
-                "it is missing: the log ended in it, and this node may have acknowledged what "
-                + "it held");
+                "it is missing: it was the newest file of the log, and may have held "
+                + "acknowledged entries");
         }
     }
 

@@ -83,8 +83,8 @@ internal sealed class NewestSegment
             : throw new PgraftException(
                 StatusCode.IoError, $"file \"{path}\" is damaged", "Its checksum does not match.",
                 "It only tells whether the log is complete. If nothing was deleted in "
-                + $"\"{LogOf(path)}\", delete this file and restart the worker; otherwise replace "
-                + "this member.");
+                + $"\"{LogOf(path)}\", delete this file and reload the configuration; otherwise "
+                + "replace this member.");
 
     private static string LogOf(string path) => path[..^Suffix.Length];
 }

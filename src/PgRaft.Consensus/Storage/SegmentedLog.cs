@@ -285,8 +285,7 @@ public sealed partial class SegmentedLog : IDisposable
                 $"the log in \"{_options.Directory}\" begins at index {_firstIndex}, "
                 + $"but the newest valid snapshot ends at index {baseIndex}",
                 "The snapshot that covered the entries between is missing or damaged.",
-                "Remove this node from the cluster, empty its data directory and add it again "
-                + "under a new node id.");
+                "Remove this node from the cluster, empty its pgraft.data_dir, and add it again.");
         }
 
         if (isNew || _lastIndex < baseIndex || TermAt(baseIndex) != baseTerm)

@@ -22,7 +22,7 @@ internal static class StorageErrors
     private const int ErrnoTooManyLinks = 40;
 
     private const string RoomHint =
-        "Free space on the file system that holds pgraft.data_dir, then restart the worker.";
+        "Free space on the file system of pgraft.data_dir, then reload the configuration.";
 
     internal const string ClientsRoomHint = "Free space there, or choose another place.";
 
@@ -30,8 +30,8 @@ internal static class StorageErrors
         "Check the server's permissions, the file system and the disk's health.";
 
     private const string DamageHint =
-        "Do not edit or delete the file. Remove this node from the cluster, empty its data "
-        + "directory and add it again under a new node id.";
+        "Do not edit or delete the file. Remove this node from the cluster, empty its "
+        + "pgraft.data_dir, and add it again.";
 
     internal static PgraftException FromErrno(int errno, string action, string path, string reason)
     {

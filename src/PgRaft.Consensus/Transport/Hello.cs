@@ -125,7 +125,7 @@ internal sealed record Hello(
         return IsFoundedApart(mine)
             ? $"node {NodeId} and node {mine.NodeId} {FoundedApart}"
             : KnewByAnother(mine) && mine.KnewByAnother(this)
-            ? $"node {NodeId} and node {mine.NodeId} both had another pgraft.data_dir when they "
+            ? $"node {NodeId} and node {mine.NodeId} each had a different pgraft.data_dir when they "
                 + "last connected"
             : null;
     }

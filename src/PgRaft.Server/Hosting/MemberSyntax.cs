@@ -37,7 +37,7 @@ internal static class MemberSyntax
         {
             throw Bad(
                 $"node id {Number(nodeId)} is out of range",
-                $"Allowed are {Number(Limits.MinNodeId)} to {Number(Limits.MaxNodeId)}.");
+                $"Use {Number(Limits.MinNodeId)} to {Number(Limits.MaxNodeId)}.");
         }
     }
 
@@ -51,7 +51,7 @@ internal static class MemberSyntax
         {
             throw Bad(
                 $"\"{host}\" is not a usable address",
-                "Allowed is a host name or an IP address that the other members can reach.");
+                "Use a host name or an IP address that the other members can reach.");
         }
     }
 
@@ -60,7 +60,7 @@ internal static class MemberSyntax
         if (port is < 1 or > MaxPort)
         {
             throw Bad(
-                $"port {Number(port)} is out of range", $"Allowed are 1 to {Number(MaxPort)}.");
+                $"port {Number(port)} is out of range", $"Use 1 to {Number(MaxPort)}.");
         }
     }
 

@@ -1,6 +1,5 @@
 // The paths by which load balancers find a database's primary and its standbys, with the names and
-// the status codes of Patroni, whose configurations work unchanged. They are there only where
-// replication is managed.
+// the status codes of Patroni. They are there only where replication is managed.
 // Threading: pure. Failure: none.
 using System.Globalization;
 

@@ -127,7 +127,7 @@ internal static class Findings
         {
             yield return new Finding(
                 ElectionTimeout, null, Warning,
-                $"short for a latency of {Milliseconds(latencyMs)} to node "
+                $"too short for a round trip of {Milliseconds(latencyMs)} to node "
                     + Number(farthest.Address.NodeId),
                 $"Set it to {Number(GuideMs(latencyMs))} ms or more on all members.");
         }
@@ -218,7 +218,7 @@ internal static class Findings
         return row with
         {
             Severity = Notice,
-            Text = "older than this node could write: " + List(
+            Text = "an older one is still in use: " + List(
                 behind, p => p.DataVersion is { } reads ? $"reads {Number(reads)}" : "not heard"),
             Advice = "It rises automatically when all members have been upgraded and heard from.",
         };

@@ -322,7 +322,7 @@ internal sealed class ProposalRouter(
                     CultureInfo.InvariantCulture, $"term {ExpectedTerm} is not the current term"),
                 "Another leader has been elected since. The write was not done and will not be."),
             StatusCode.NotFound => new PgraftException(
-                StatusCode.NotFound, "the cluster no longer remembers this session of the node"),
+                StatusCode.NotFound, "the request is too old to be repeated safely"),
             _ => new PgraftException(status, "the state machine refused the command"),
         };
     }

@@ -162,7 +162,7 @@ public sealed class RestoreTests : IDisposable
     {
         await using var cluster = await WaitingAsync(PhysicalIo.Instance);
         Backups.Write(PhysicalIo.Instance, Backups.State(3), BackupPath, clusterId: "another");
-        await RefusedAsync(cluster, "is of cluster \"another\"");
+        await RefusedAsync(cluster, "belongs to cluster \"another\"");
     }
 
     [Fact]

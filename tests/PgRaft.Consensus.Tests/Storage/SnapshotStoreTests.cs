@@ -224,7 +224,7 @@ public class SnapshotStoreTests
         Assert.Equal(StatusCode.IoError, error.Code);
         Assert.Contains(newerPath, error.Message, StringComparison.Ordinal);
         Assert.Equal($"error {errno}", error.Detail);
-        Assert.DoesNotContain("empty its data", error.Hint, StringComparison.Ordinal);
+        Assert.DoesNotContain("empty its", error.Hint, StringComparison.Ordinal);
         trouble.Errno = 0;
         store = SnapshotStore.Open(Directory, trouble);
         Assert.Equal(20, store.Current!.Index);

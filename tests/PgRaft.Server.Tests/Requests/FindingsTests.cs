@@ -100,7 +100,7 @@ public sealed class FindingsTests
         Assert.Equal(advice is null ? null : "warning", row?.Severity);
         if (advice is not null)
         {
-            AssertText($"short for a latency of {latencyMs:0.00} ms to node 2", row);
+            AssertText($"too short for a round trip of {latencyMs:0.00} ms to node 2", row);
             Assert.Contains(advice, row!.Advice, StringComparison.Ordinal);
         }
     }
@@ -150,7 +150,7 @@ public sealed class FindingsTests
             [Peer(1), Peer(2) with { DataVersion = 1 }, Peer(3) with { DataVersion = null }];
         var row = Row("data version", peers, Leading, dataVersion: DataVersions.Newest - 1);
         Assert.Equal($"{DataVersions.Newest - 1}", row.Value);
-        AssertText("older than this node could write: node 2: reads 1, node 3: not heard", row);
+        AssertText("an older one is still in use: node 2: reads 1, node 3: not heard", row);
         row = Row("data version", peers, Following, dataVersion: DataVersions.Newest - 1);
         Assert.Equal((null, null), (row.Value, row.Text));
         row = Row("data version", [Peer(1)], Leading);
