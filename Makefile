@@ -228,7 +228,7 @@ fault-runs: check-dotnet ## seeded fault runs in one process (RUNS=100 SEED=1 SI
 	  PGRAFT_FAULT_SIZE=$(or $(SIZE),0) PGRAFT_FAULT_AT_ONCE=$(or $(AT_ONCE),2) \
 	  PGRAFT_FAULT_KEEP=$(ARTIFACTS)/fault-runs PGRAFT_FAULT_KEEP_ALL=$(or $(KEEP),0) \
 	  $(TOP)/tests/PgRaft.Consensus.Tests/bin/Release/net10.0/PgRaft.Consensus.Tests \
-	  -noLogo -noColor -explicit only -method '*.FaultTests.ManyRuns'
+	  -noLogo -noColor -explicit only -method '*.FaultTests.Many_runs'
 
 chaos: ## real servers under faults (SECONDS=60 SEED=random NODES=3 OPTIONS=--keep-history and others)
 	@TIER=chaos $(TOP)/build/test-tools.sh slow && $(TOP)/build/setup.sh

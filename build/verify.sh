@@ -17,7 +17,7 @@ readonly MAX_FILE_LINES=500
 readonly MAX_LINE_COLUMNS=100
 
 readonly CHECKS=(layering banned versions function_length median_length file_length line_length
-    headers top_level pages c_warnings pgxs shell docker abi_calls mutations format)
+    test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
 # directories (after --).
@@ -131,6 +131,16 @@ check_line_length()
 {
     sources '*.cs' -- src tests | xargs -r awk -v max="$MAX_LINE_COLUMNS" \
         'length > max { print FILENAME ":" FNR ": " length " columns"; bad = 1 } END { exit bad }'
+}
+
+# A test's name is a sentence with underscores.
+check_test_names()
+{
+    sources '*.cs' -- tests/PgRaft.Consensus.Tests | xargs -r awk '/^ *\[(Fact|Theory)/ { is_test = 1 }
+        is_test && /^ *public / {
+            if (/(Task|void) [A-Za-z0-9]+\(/) { print FILENAME ":" FNR ": " $0; bad = 1 }
+            is_test = 0 }
+        END { exit bad }'
 }
 
 # Every file of code begins by saying what it is for.

@@ -41,7 +41,7 @@ public interface IRaftNode : IAsyncDisposable
     event Action? StatusChanged;
 
     /// <summary>
-    /// Ends when the node has failed for good (storage error, broken invariant) with the reason,
+    /// Ends when the node has failed permanently (storage error, broken invariant) with the reason,
     /// or is cancelled by an orderly stop.
     /// </summary>
     Task<PgraftException> Failure { get; }
@@ -111,7 +111,7 @@ public interface IRaftNode : IAsyncDisposable
     /// </summary>
     /// <param name="member">Who it is and where.</param>
     /// <param name="progress">Told whenever the node has more than before; called on core threads,
-    /// must not block. Null = nobody asks.</param>
+    /// must not block. Null = none asks.</param>
     /// <param name="token">Ends the attempt; what was not committed by then is undone, unless the
     /// configuration has been sent (<see cref="StatusCode.OutcomeUnknown"/>).</param>
     /// <exception cref="PgraftException"><see cref="StatusCode.WrongState"/>: a member already,
@@ -237,8 +237,8 @@ public interface IRaftNode : IAsyncDisposable
     Task<BackupInfo> RestoreAsync(string path, CancellationToken token);
 
     /// <summary>
-    /// After a majority is lost for ever: makes this node the only member of a new founding, with
-    /// all that its log holds; returns once it leads.
+    /// After a majority is lost permanently: makes this node the only member of a new founding,
+    /// with all that its log holds; returns once it leads.
     /// </summary>
     /// <exception cref="PgraftException"><see cref="StatusCode.WrongState"/>: a leader is known, a
     /// majority answers, a member that answers has a newer log, or this node is no member; nothing

@@ -16,7 +16,7 @@ internal static class Invariants
     /// <summary>Election safety: at most one leader is elected in a term.</summary>
     /// <param name="nodeId">The node that has won <paramref name="term"/>.</param>
     /// <param name="term">The term.</param>
-    /// <param name="knownLeader">Whom this node knows to lead it; 0 = nobody.</param>
+    /// <param name="knownLeader">Whom this node knows to lead it; 0 = none.</param>
     /// <remarks><i>Source</i>: Ongaro 2014 §3.4, figure 3.2.</remarks>
     public static void ElectionSafety(int nodeId, long term, int knownLeader)
     {
@@ -159,7 +159,7 @@ internal static class Invariants
     }
 
     /// <summary>
-    /// Lease exclusivity: who holds the lease gives no vote, so that nobody else can be elected.
+    /// Lease exclusivity: the holder of the lease gives no vote, so that no other can be elected.
     /// </summary>
     /// <param name="holdsLease">Whether this node holds the lease.</param>
     /// <param name="voted">Whether it is about to tell another that it has its vote.</param>
@@ -174,8 +174,8 @@ internal static class Invariants
     }
 
     /// <summary>
-    /// Lease before consent: a leader lets another member stand, and voters forget their faith in
-    /// the leader for it, only after it has given up the lease of its term for good.
+    /// Lease before consent: a leader lets another member campaign, and voters end their lockout
+    /// for the leader for it, only after it has given up the lease of its term permanently.
     /// </summary>
     /// <param name="term">The term whose leader consents.</param>
     /// <param name="cededTerm">Newest term whose lease it has given up.</param>

@@ -263,7 +263,7 @@ public sealed record NodeOptions
     internal TimeSpan ElectionTimeout => TimeSpan.FromMilliseconds(ElectionTimeoutMs);
 
     /// <summary>How long an answer, or its absence, says whether a member is alive.</summary>
-    internal TimeSpan Lately => ElectionTimeout * 2;
+    internal TimeSpan LivenessWindow => ElectionTimeout * 2;
 
     /// <summary>Longest silence of a leader.</summary>
     public required int HeartbeatIntervalMs { get; init; }

@@ -10,7 +10,7 @@ public sealed class InvariantTests
 {
     // Every test that stops a node looks.
     [Fact]
-    public async Task ANodeThatFoundOneBrokenFailsItsTest()
+    public async Task A_node_that_found_one_broken_fails_its_test()
     {
         await using var cluster = new TestCluster();
         var node = cluster.Add(1);
@@ -21,7 +21,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void ElectionSafetyAllowsOneLeaderATerm()
+    public void Election_safety_allows_one_leader_a_term()
     {
         Invariants.ElectionSafety(1, 5, 0);
         Invariants.ElectionSafety(1, 5, 1);
@@ -29,7 +29,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void WhoWinsATermThatAnotherLeadsDoesNotLeadIt()
+    public void Who_wins_a_term_that_another_leads_does_not_lead_it()
     {
         var node = new DrivenState();
         node.Post(new LeaderHeard(5, 2, 0));
@@ -38,7 +38,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void ALeaderTakesNoEntriesFromOthersInItsTerm()
+    public void A_leader_takes_no_entries_from_others_in_its_term()
     {
         Invariants.LeaderAppendOnly(0, 5);
         Invariants.LeaderAppendOnly(4, 5);
@@ -47,14 +47,14 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void TermsNeverDecreaseWithTheIndex()
+    public void Terms_never_decrease_with_the_index()
     {
         Invariants.TermsInOrder(7, 5, 5);
         Breaks("log matching", () => Invariants.TermsInOrder(7, 4, 5));
     }
 
     [Fact]
-    public void AnAcceptedAppendMatchesWhatIsBeforeIt()
+    public void An_accepted_append_matches_what_is_before_it()
     {
         Invariants.LogMatching(7, 5, 5);
         Invariants.LogMatching(7, 5, -1);
@@ -63,7 +63,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void ACommittedEntryIsInEveryLaterLeadersLog()
+    public void A_committed_entry_is_in_every_later_leaders_log()
     {
         Invariants.LeaderCompleteness(7, 5, 5);
         Invariants.LeaderCompleteness(7, -1, 5);
@@ -71,7 +71,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void EntriesAreAppliedInOrderAndOnlyWhenCommitted()
+    public void Entries_are_applied_in_order_and_only_when_committed()
     {
         Invariants.StateMachineSafety(6, 7, 7);
         Breaks("state machine safety", () => Invariants.StateMachineSafety(6, 8, 9));
@@ -80,14 +80,14 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void TheCommitIndexNeverGoesBack()
+    public void The_commit_index_never_goes_back()
     {
         Invariants.CommitMonotonic(6, 6);
         Breaks("commit monotonic", () => Invariants.CommitMonotonic(6, 5));
     }
 
     [Fact]
-    public void OneVoteATermAndTermsNeverGoBack()
+    public void One_vote_a_term_and_terms_never_go_back()
     {
         Invariants.OneVotePerTerm(5, 1, 5, 1);
         Invariants.OneVotePerTerm(5, 0, 5, 1);
@@ -98,7 +98,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void OnlyWhatIsOnDiskCounts()
+    public void Only_what_is_on_disk_counts()
     {
         Invariants.DurabilityBeforeAcknowledgement(6, 6);
         Breaks(
@@ -107,7 +107,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void WhoHoldsTheLeaseGivesNoVote()
+    public void Who_holds_the_lease_gives_no_vote()
     {
         Invariants.LeaseExclusivity(true, false, 5);
         Invariants.LeaseExclusivity(false, true, 5);
@@ -115,7 +115,7 @@ public sealed class InvariantTests
     }
 
     [Fact]
-    public void NobodyIsLetThroughWhileThereIsALease()
+    public void Nobody_is_let_through_while_there_is_a_lease()
     {
         Invariants.LeaseBeforeConsent(5, 5, 0);
         Breaks("lease before consent", () => Invariants.LeaseBeforeConsent(5, 5, 1));

@@ -1,5 +1,5 @@
 // Which election a request for a vote belongs to, and whether it is decided: the engine waits for
-// everybody's answer, also for that of a machine that has lost its power (hazard 6).
+// every answer, also for that of a machine that has lost its power (hazard 6).
 // Threading: any thread. Failure: none; an answer that is not waited for counts as none, which
 // cannot make a majority of grants.
 using PgRaft.Consensus.Transport;

@@ -26,7 +26,7 @@ internal sealed partial class EngineLog
             return;
         }
 
-        if (!_gate.TryEnter(Patience))
+        if (!_gate.TryEnter(MaxWait))
         {
             _ = CommitLaterAsync(term, voters, index);
             return;

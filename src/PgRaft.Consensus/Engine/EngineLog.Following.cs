@@ -60,7 +60,7 @@ internal sealed partial class EngineLog
 
         // A new term is being written when it takes longer, and this may be the thread of all
         // sockets.
-        if (!_gate.TryEnter(Patience))
+        if (!_gate.TryEnter(MaxWait))
         {
             _ = Task.Run(AdvanceCommit);
             return;

@@ -11,13 +11,13 @@ namespace PgRaft.Consensus.Engine;
 
 internal sealed partial class EngineLog
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromMilliseconds(5);
     private readonly SemaphoreSlim _lateProposals = new(1, 1);
 
     /// <summary>As <see cref="Propose"/>, unless somebody else has the log for long.</summary>
     /// <returns>False when nothing was proposed: then <see cref="ProposeLateAsync"/>.</returns>
     public bool TryPropose(long term, ReadOnlySpan<byte> command, out PendingProposal? pending) =>
-        TryPropose(term, command, Patience, out pending);
+        TryPropose(term, command, MaxWait, out pending);
 
     /// <summary>As <see cref="Propose"/>, as soon as the log is free.</summary>
     /// <exception cref="PgraftException"><see cref="StatusCode.NotDone"/>: the token ended it.
@@ -63,10 +63,10 @@ internal sealed partial class EngineLog
     }
 
     private bool TryPropose(
-        long term, ReadOnlySpan<byte> command, TimeSpan patience, out PendingProposal? pending)
+        long term, ReadOnlySpan<byte> command, TimeSpan maxWait, out PendingProposal? pending)
     {
         pending = null;
-        if (!_gate.TryEnter(patience))
+        if (!_gate.TryEnter(maxWait))
         {
             return false;
         }

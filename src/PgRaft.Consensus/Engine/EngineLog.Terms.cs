@@ -78,7 +78,8 @@ internal sealed partial class EngineLog
         Changed?.Invoke();
     }
 
-    /// <summary>Makes durable for how long this voter keeps faith with a leader.</summary>
+    /// <summary>Makes durable for how long this voter refuses votes after it has heard a
+    /// leader.</summary>
     public async ValueTask WriteVoteLockoutAsync(int lockoutMs)
     {
         if (lockoutMs != _terms.VoteLockoutMs)
@@ -88,8 +89,9 @@ internal sealed partial class EngineLog
         }
     }
 
-    // Hazard 33: the engine gives up its role for good when a term cannot be saved, and says so in
-    // a line of its log only. So the node ends instead, and starts again. Called with _gate held.
+    // Hazard 33: the engine gives up its role permanently when a term cannot be saved, and says so
+    // in a line of its log only. So the node ends instead, and starts again. Called with _gate
+    // held.
     private void SaveTerm(long term, int votedFor)
     {
         try

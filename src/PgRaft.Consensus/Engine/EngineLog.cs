@@ -87,7 +87,7 @@ internal sealed partial class EngineLog
     /// <summary>Current term.</summary>
     public long Term => _terms.Term;
 
-    /// <summary>Whom this node voted for in <see cref="Term"/>; 0 = nobody.</summary>
+    /// <summary>Whom this node voted for in <see cref="Term"/>; 0 = none.</summary>
     public int VotedFor => _terms.VotedFor;
 
     /// <summary>What the log is to keep although a snapshot covers it.</summary>

@@ -8,7 +8,7 @@ namespace PgRaft.Consensus.Engine;
 
 /// <summary>Filters the engine's records.</summary>
 /// <param name="logger">Where the rest goes.</param>
-/// <param name="isCandidate">Whether this node stands for election now.</param>
+/// <param name="isCandidate">Whether this node campaigns now.</param>
 /// <param name="steppedDown">Called when the engine says it became a follower.</param>
 internal sealed class EngineLogger(ILogger logger, Func<bool> isCandidate, Action steppedDown)
     : ILogger

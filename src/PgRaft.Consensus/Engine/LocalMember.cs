@@ -8,7 +8,7 @@ namespace PgRaft.Consensus.Engine;
 /// <summary>The local voter.</summary>
 /// <param name="address">This node.</param>
 /// <param name="mayCampaign">
-/// Whether the node may stand for election now. It may not while the engine counts votes by an
+/// Whether the node may campaign now. It may not while the engine counts votes by an
 /// older configuration than the newest in the log (hazard 17), nor shortly after it gave up
 /// leadership on purpose.
 /// </param>

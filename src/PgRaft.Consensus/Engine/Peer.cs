@@ -1,6 +1,6 @@
 // The connections to one other node and what was learned over them. A connection that broke is made
 // again, also when nothing is to be sent: a follower has no other way to learn that a member is
-// back, and would say for ever that it cannot be reached.
+// back, and would say permanently that it cannot be reached.
 // Threading: any thread. Failure: see PeerChannel.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Leadership;
@@ -17,10 +17,10 @@ internal sealed class Peer : IAsyncDisposable
     private const int BulkBytes = 64 * 1024;
     private static readonly TimeSpan FirstPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(8);
-    private static readonly TimeSpan MendTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ReconnectTimeout = TimeSpan.FromSeconds(5);
     private readonly ConnectionHealth _health;
     private readonly CancellationTokenSource _closed = new();
-    private int _mending;
+    private int _reconnecting;
 
     /// <summary>Prepares the connections; none is made before it is used.</summary>
     /// <param name="address">Where it is.</param>
@@ -37,7 +37,7 @@ internal sealed class Peer : IAsyncDisposable
         Meters = meters ??= new NodeMeters();
         Contact = contact;
         Address = address;
-        _health = new ConnectionHealth(address, logger) { Broke = () => _ = MendAsync() };
+        _health = new ConnectionHealth(address, logger) { Broke = () => _ = ReconnectAsync() };
         var lookup = new HostLookup(address.Host);
         lookup.Prepare();
         PeerChannel Channel(ChannelKind kind) =>
@@ -72,8 +72,9 @@ internal sealed class Peer : IAsyncDisposable
     /// <summary>Why it could not be reached; null while it can.</summary>
     public string? LastError => _health.LastError;
 
-    /// <summary>How long it keeps faith with a leader, as far as known; 0 = not yet.</summary>
-    /// <remarks>The shortest it has said: a connection that was not made anew since the peer was
+    /// <summary>How long it refuses votes after it has heard a leader, as far as known; 0 = not
+    /// yet.</summary>
+    /// <remarks>The shortest it has said: a connection that was not made again since the peer was
     /// restarted with a shorter one still has the old.</remarks>
     public int ElectionTimeoutMs => Shortest(
         Consensus.PeerElectionTimeoutMs,
@@ -88,7 +89,7 @@ internal sealed class Peer : IAsyncDisposable
         one == 0 || other == 0 ? Math.Max(one, other) : Math.Min(one, other);
 
     /// <summary>Connects, so that both say hello; if that fails, again and again.</summary>
-    public async Task MeetAsync()
+    public async Task GreetAsync()
     {
         try
         {
@@ -111,14 +112,14 @@ internal sealed class Peer : IAsyncDisposable
         await Bulk.DisposeAsync().ConfigureAwait(false);
     }
 
-    private async Task MendAsync()
+    private async Task ReconnectAsync()
     {
         try
         {
-            while (_health.LastError is not null && Interlocked.Exchange(ref _mending, 1) == 0)
+            while (_health.LastError is not null && Interlocked.Exchange(ref _reconnecting, 1) == 0)
             {
-                await MendUntilWellAsync().ConfigureAwait(false);
-                Volatile.Write(ref _mending, 0);
+                await ReconnectUntilHealthyAsync().ConfigureAwait(false);
+                Volatile.Write(ref _reconnecting, 0);
             }
         }
         catch (OperationCanceledException)
@@ -128,7 +129,7 @@ internal sealed class Peer : IAsyncDisposable
     }
 
     // The calls of a leader connect long before the first pause is over.
-    private async Task MendUntilWellAsync()
+    private async Task ReconnectUntilHealthyAsync()
     {
         for (var pause = FirstPause; _health.LastError is not null; pause *= 2)
         {
@@ -137,7 +138,7 @@ internal sealed class Peer : IAsyncDisposable
             // A pause between dials: nobody says that the member is back.
             await Task.Delay(pause, _closed.Token).ConfigureAwait(false);
             int failures = _health.Failures;
-            if (_health.LastError is not null && await TryMendAsync().ConfigureAwait(false)
+            if (_health.LastError is not null && await TryReconnectAsync().ConfigureAwait(false)
                 && failures == _health.Failures)
             {
                 _health.Restored();
@@ -145,15 +146,15 @@ internal sealed class Peer : IAsyncDisposable
         }
     }
 
-    private async Task<bool> TryMendAsync()
+    private async Task<bool> TryReconnectAsync()
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(_closed.Token);
-        limit.CancelAfter(MendTimeout);
+        limit.CancelAfter(ReconnectTimeout);
         try
         {
-            await Consensus.MendAsync(limit.Token).ConfigureAwait(false);
-            await Snapshot.MendAsync(limit.Token).ConfigureAwait(false);
-            await Client.MendAsync(limit.Token).ConfigureAwait(false);
+            await Consensus.ReconnectAsync(limit.Token).ConfigureAwait(false);
+            await Snapshot.ReconnectAsync(limit.Token).ConfigureAwait(false);
+            await Client.ReconnectAsync(limit.Token).ConfigureAwait(false);
             return true;
         }
         catch (PeerUnavailableException)

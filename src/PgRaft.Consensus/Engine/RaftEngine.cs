@@ -16,8 +16,8 @@ internal sealed class RaftEngine : RaftCluster<Member>
     // So short that it has passed before anything else happens.
     private const int ShortestTimeoutMs = 1;
     private readonly ILogger _logger;
-    private readonly Lock _patience = new();
-    private int _patienceMs;
+    private readonly Lock _timeoutGate = new();
+    private int _savedTimeoutMs;
 
     /// <summary>Prepares an engine that is not started.</summary>
     public RaftEngine(EngineOptions options, ILogger logger)
@@ -71,11 +71,11 @@ internal sealed class RaftEngine : RaftCluster<Member>
     /// <summary>Steps down if this node leads.</summary>
     public ValueTask<bool> StepDownAsync(CancellationToken token) => ResignAsync(token);
 
-    /// <summary>Makes this node, which must not lead, stand for election at once.</summary>
+    /// <summary>Makes this node, which must not lead, campaign at once.</summary>
     /// <remarks>
     /// Hazard 40: the engine's follower campaigns when its election timeout has passed, and takes
-    /// the timeout anew whenever it becomes a follower: so it becomes one with hardly any. It must
-    /// have its patience back before it waits for votes (<see cref="RestoreElectionTimeout"/>). Not
+    /// the timeout again whenever it becomes a follower: so it becomes one with hardly any. It must
+    /// have its timeout back before it waits for votes (<see cref="RestoreElectionTimeout"/>). Not
     /// cancellable: in between it would stay a standby.
     /// </remarks>
     public async Task CampaignAsync()
@@ -96,26 +96,26 @@ internal sealed class RaftEngine : RaftCluster<Member>
     /// </summary>
     public void RestoreElectionTimeout()
     {
-        lock (_patience)
+        lock (_timeoutGate)
         {
-            if (_patienceMs > 0)
+            if (_savedTimeoutMs > 0)
             {
-                Volatile.Write(ref EnginePrivates.ElectionTimeoutMs(this), _patienceMs);
-                _patienceMs = 0;
+                Volatile.Write(ref EnginePrivates.ElectionTimeoutMs(this), _savedTimeoutMs);
+                _savedTimeoutMs = 0;
             }
         }
     }
 
     private void ShortenElectionTimeout()
     {
-        lock (_patience)
+        lock (_timeoutGate)
         {
-            _patienceMs = Volatile.Read(ref EnginePrivates.ElectionTimeoutMs(this));
+            _savedTimeoutMs = Volatile.Read(ref EnginePrivates.ElectionTimeoutMs(this));
             Volatile.Write(ref EnginePrivates.ElectionTimeoutMs(this), ShortestTimeoutMs);
         }
     }
 
-    /// <summary>Stops for good.</summary>
+    /// <summary>Stops permanently.</summary>
     public async Task EndAsync()
     {
         await StopAsync(CancellationToken.None).ConfigureAwait(false);

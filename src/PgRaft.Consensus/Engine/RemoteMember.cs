@@ -1,8 +1,8 @@
 // A peer as the engine knows it: a voter. How much of the log it has is the replicator's matter, so
 // the engine's rounds find nothing to do.
 //
-// A vote is one short try, and nobody waits for who is silent once the others have decided, because
-// the engine waits for everybody's answer (hazard 6).
+// A vote is one short try, and a silent voter is not waited for once the others have decided,
+// because the engine waits permanentlyybody's answer (hazard 6).
 // Threading: any thread. Failure: MemberUnavailableException.
 using DotNext.IO;
 using DotNext.Net.Cluster;
@@ -12,7 +12,7 @@ using PgRaft.Consensus.Transport;
 
 namespace PgRaft.Consensus.Engine;
 
-/// <summary>What a voter needs of the node that stands for election.</summary>
+/// <summary>What a voter needs of the node that campaigns.</summary>
 internal interface IElectionHost
 {
     /// <summary>Its log, term and vote.</summary>
@@ -24,8 +24,8 @@ internal interface IElectionHost
     /// <summary>This node's elections.</summary>
     Ballots Ballots { get; }
 
-    /// <summary>Whether the leader of a term has let this node stand for election.</summary>
-    bool MayStandEarly(long term);
+    /// <summary>Whether the leader of a term has let this node campaign.</summary>
+    bool HasLeaderConsent(long term);
 
     /// <summary>A peer was asked for its vote, and has answered or not.</summary>
     void Balloted();
@@ -58,7 +58,7 @@ internal sealed class RemoteMember(
         long term, long lastLogIndex, long lastLogTerm, CancellationToken token)
     {
         var request = VoteRequest(term, lastLogIndex, lastLogTerm);
-        if (host.MayStandEarly(term - 1))
+        if (host.HasLeaderConsent(term - 1))
         {
             request.Int64(term - 1);
         }
@@ -79,7 +79,7 @@ internal sealed class RemoteMember(
         long term, long lastLogIndex, long lastLogTerm, CancellationToken token)
     {
         // The leader has found that this node has everything, and wants the election.
-        if (host.MayStandEarly(term))
+        if (host.HasLeaderConsent(term))
         {
             return new Result<PreVoteResult> { Term = term, Value = PreVoteResult.Accepted };
         }
@@ -91,7 +91,7 @@ internal sealed class RemoteMember(
         var value = (PreVoteResult)answer;
 
         // Hazard 18: the engine ignores the term of a refusal. A member with the longer log but an
-        // older term would be refused for ever, and the other for its log.
+        // older term would be refused permanently, and the other for its log.
         if (value != PreVoteResult.Accepted)
         {
             await host.Log.ObserveTermAsync(theirTerm).ConfigureAwait(false);

@@ -1,4 +1,4 @@
-// When this node may stand for election, and what its voters need to know of it.
+// When this node may campaign, and what its voters need to know of it.
 //
 // The engine asks for an election when it has not heard of a leader, and knows nothing of leases,
 // of members that have just changed, or of a disk that hangs.
@@ -49,14 +49,14 @@ internal sealed partial class Candidacy(
         || (active.Members.Count > 1 && lockout.IsActive);
 
     /// <inheritdoc/>
-    public bool MayStandEarly(long term) => loop.View.HasConsentOf(term);
+    public bool HasLeaderConsent(long term) => loop.View.HasConsentOf(term);
 
     void IElectionHost.Balloted() => loop.Post(new VoteRequestEnded(log.Term));
 
     void IElectionHost.ToldRemoved(long configurationIndex, int teller) =>
         ToldRemoved?.Invoke(configurationIndex, teller);
 
-    /// <summary>Whether this node may stand for election now; asked when it is about to.</summary>
+    /// <summary>Whether this node may campaign now; asked when it is about to.</summary>
     public bool MayCampaign()
     {
         engine.Value.RestoreElectionTimeout();
@@ -65,15 +65,15 @@ internal sealed partial class Candidacy(
             && (MayCampaignEarly || !MustWait);
     }
 
-    /// <summary>This node does not stand for a while: another is to lead.</summary>
+    /// <summary>This node does not campaign for a while: another is to lead.</summary>
     public void Suppress() => Volatile.Write(
         ref _notBefore, Environment.TickCount64 + (options.ElectionTimeoutMs * 4L));
 
     /// <summary>Another leader is known than before.</summary>
     public void LeaderChanged() => Volatile.Write(ref _saidTimeout, 0);
 
-    /// <summary>Notices by the log that this node stands: it has voted for itself.</summary>
-    public void LookAtVote()
+    /// <summary>Notices by the log that this node campaigns: it has voted for itself.</summary>
+    public void DetectCandidacy()
     {
         long term = log.Term;
         var view = loop.View;
@@ -86,10 +86,10 @@ internal sealed partial class Candidacy(
         }
     }
 
-    // Once until a leader is known again: without a majority a voter tries for ever.
+    // Once until a leader is known again: without a majority a voter tries permanently.
     private void SayElectionTimeout()
     {
-        if (StandsBecauseAsked() || loop.View.LeaderTerm is not null
+        if (IsTransferCandidate() || loop.View.LeaderTerm is not null
             || active.Members.Count == 1 || Interlocked.Exchange(ref _saidTimeout, 1) != 0)
         {
             return;
@@ -100,7 +100,7 @@ internal sealed partial class Candidacy(
 
     // In the term that the leader has ended with its consent, and in the one that begins with it,
     // as long as nobody leads that.
-    private bool StandsBecauseAsked()
+    private bool IsTransferCandidate()
     {
         long term = log.Term;
         var view = loop.View;

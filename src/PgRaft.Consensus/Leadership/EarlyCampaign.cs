@@ -1,4 +1,4 @@
-// Standing for election because the leader of the term wants it (LeadershipTransfer).
+// Campaigning because the leader of the term wants it (LeadershipTransfer).
 //
 // Hazard 41: meanwhile no append is taken and no vote given. A heartbeat of the old leader would
 // make the engine stay a follower.
@@ -21,7 +21,7 @@ internal sealed partial class EarlyCampaign(
     /// <summary>Ends when the election that was begun for a leader has begun, or did not.</summary>
     public Task Completed { get; private set; } = Task.CompletedTask;
 
-    /// <summary>A member asks this node to stand for the election after a term.</summary>
+    /// <summary>A member asks this node to campaign in the election after a term.</summary>
     /// <param name="term">The term.</param>
     /// <param name="leaderId">The member.</param>
     /// <param name="lastIndex">The last index of its log.</param>
@@ -38,9 +38,9 @@ internal sealed partial class EarlyCampaign(
         return true;
     }
 
-    /// <summary>Makes this node stand for the election after a term whose leader has consented;
+    /// <summary>Makes this node campaign in the election after a term whose leader has consented;
     /// returns once the election has begun, or did not.</summary>
-    public async Task StandAsync(long term)
+    public async Task CampaignAsync(long term)
     {
         loop.Post(new ConsentReceived(term));
         await turn.EnterAsync(life.Stopping).ConfigureAwait(false);
@@ -66,11 +66,11 @@ internal sealed partial class EarlyCampaign(
     {
         try
         {
-            await StandAsync(term).ConfigureAwait(false);
+            await CampaignAsync(term).ConfigureAwait(false);
         }
         catch (Exception) when (life.IsStopping)
         {
-            // Nobody stands any more.
+            // The node stops.
         }
         catch (Exception e)
         {

@@ -33,7 +33,7 @@ internal sealed partial class LeadershipEnd(
     }
 
     /// <summary>Notices that a later term has begun, which the engine may not know yet.</summary>
-    public void LookForLaterTerm()
+    public void DetectLaterTerm()
     {
         if (loop.View.LeaderTerm is { } leaderTerm && log.Term > leaderTerm.Term)
         {
@@ -47,7 +47,7 @@ internal sealed partial class LeadershipEnd(
     private void Depose(LeaderTerm leaderTerm)
     {
         loop.Post(new LeadershipEnded(leaderTerm));
-        proposals.LookAgain();
+        proposals.WakeWaiting();
     }
 
     private void FindCause(LeaderTerm leaderTerm)
@@ -63,7 +63,7 @@ internal sealed partial class LeadershipEnd(
         }
         else if (loop.View.CededTerm == leaderTerm.Term)
         {
-            // The engine may step down before the term of who was let stand is in the log.
+            // The engine may step down before the term of the transfer's target is in the log.
             Expect("this node gave up leadership to hand it over");
         }
         else if (log.Term > leaderTerm.Term)
@@ -86,7 +86,8 @@ internal sealed partial class LeadershipEnd(
     }
 
     private bool Answers(RemoteMember member) =>
-        member.Peer.Contact is { Failing: false } contact && contact.HeardWithin(options.Lately);
+        member.Peer.Contact is { Failing: false } contact
+        && contact.HeardWithin(options.LivenessWindow);
 
     [LoggerMessage(115, LogLevel.Warning,
         "node {NodeId} failed to replicate to a majority: {Live} of {Members} members answer; "

@@ -1,5 +1,5 @@
 // The last changes of role, term and leader on this node, with the reason as this node knows it.
-// Kept in memory: a restart begins anew, and says so with its first entry.
+// Kept in memory: a restart begins again, and says so with its first entry.
 // Threading: any thread; one lock, memory work only. Failure: none.
 using PgRaft.Consensus.Metrics;
 

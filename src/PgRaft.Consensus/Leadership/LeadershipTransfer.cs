@@ -5,7 +5,7 @@
 // lease rests on that, and a handover must not take so long. So the leader tells the other to
 // campaign early, and the voters accept it (VoteRequests.IsTransferElection). That permission may
 // be used at any later time: by a message that was delayed, or twice. Therefore the lease of this
-// term is given up for good before the permission leaves (LeaseCeded,
+// term is given up permanently before the permission leaves (LeaseCeded,
 // Invariants.LeaseBeforeConsent). If the permission is not used, this node campaigns itself, and
 // leads in a later term.
 //
@@ -13,8 +13,8 @@
 //   closed          writes wait; the target has everything, and has just answered
 //   -- up to here it can be called off, and nothing has happened --
 //   lease given up  pgraft_is_leader() is false everywhere
-//   asked           the target stands at once, and usually leads a few milliseconds later
-//   outcome         another leads; or nobody does in time, and this node stands itself
+//   asked           the target campaigns at once, and usually leads a few milliseconds later
+//   outcome         another leads; or nobody does in time, and this node campaigns itself
 //
 // Writes that wait are told that this node does not lead once it does not, and go to the new leader
 // (ProposalRouter). The time for which they wait is bounded at each step.
@@ -107,7 +107,7 @@ internal sealed partial class LeadershipTransfer(
 
     private bool Answers(PeerContact contact) => contact.HeardWithin(options.ElectionTimeout);
 
-    // Whoever has most of the log, and of several the one that answered last.
+    // The member with most of the log, and of several the one that answered last.
     private RemoteMember BestTarget(long term)
     {
         var remotes = others.InUse;
@@ -126,7 +126,7 @@ internal sealed partial class LeadershipTransfer(
     public async Task<int> ToAnyAsync(LeaderTerm leaderTerm, CancellationToken token)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(token);
-        limit.CancelAfter(catchUp.Patience * 4);
+        limit.CancelAfter(catchUp.MaxWait * 4);
         try
         {
             var target = BestTarget(leaderTerm.Term);
@@ -208,7 +208,7 @@ internal sealed partial class LeadershipTransfer(
             if (leader == 0)
             {
                 await OnTransferTimedOutAsync(leaderTerm, otherwise).ConfigureAwait(false);
-                using var limit = Limit(catchUp.Patience * 4);
+                using var limit = Limit(catchUp.MaxWait * 4);
                 leader = await NextLeaderAsync(leaderTerm.Term, limit.Token).ConfigureAwait(false);
             }
         }
@@ -229,15 +229,15 @@ internal sealed partial class LeadershipTransfer(
     // The new leader; 0 when there is none in time.
     private async Task<int> HaveTakenAsync(LeaderTerm leaderTerm, RemoteMember target)
     {
-        using var limit = Limit(catchUp.Patience);
-        bool mayStand = await SendTimeoutNowAsync(leaderTerm.Term, target, limit.Token)
+        using var limit = Limit(catchUp.MaxWait);
+        bool mayCampaign = await SendTimeoutNowAsync(leaderTerm.Term, target, limit.Token)
             .ConfigureAwait(false);
-        return mayStand
+        return mayCampaign
             ? await NextLeaderAsync(leaderTerm.Term, limit.Token).ConfigureAwait(false)
             : 0;
     }
 
-    // The only place that lets another node stand. False when it certainly will not.
+    // The only place that lets another node campaign. False when it certainly will not.
     private async Task<bool> SendTimeoutNowAsync(
         long term, RemoteMember target, CancellationToken deadline)
     {
@@ -272,7 +272,7 @@ internal sealed partial class LeadershipTransfer(
 
         if (otherwise == Otherwise.LeadOn)
         {
-            await campaign.StandAsync(leaderTerm.Term).ConfigureAwait(false);
+            await campaign.CampaignAsync(leaderTerm.Term).ConfigureAwait(false);
         }
         else
         {

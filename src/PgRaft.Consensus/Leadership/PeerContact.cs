@@ -4,8 +4,8 @@ namespace PgRaft.Consensus.Leadership;
 
 /// <summary>What this node knows of a peer from its answers.</summary>
 /// <param name="clock">The node's clock.</param>
-/// <param name="lately">How long an answer, or its absence, says whether it is alive.</param>
-internal sealed class PeerContact(TimeProvider clock, TimeSpan lately)
+/// <param name="window">How long an answer, or its absence, says whether it is alive.</param>
+internal sealed class PeerContact(TimeProvider clock, TimeSpan window)
 {
     private long _lastAnswer;
     private int _sendingSnapshot;
@@ -21,7 +21,7 @@ internal sealed class PeerContact(TimeProvider clock, TimeSpan lately)
     public RoundTrip RoundTrip { get; } = new(clock);
 
     /// <summary>Whether it is alive, by its answers and by what it sent as the leader.</summary>
-    public Presence Presence { get; } = new(lately, clock);
+    public Presence Presence { get; } = new(window, clock);
 
     /// <summary>Timestamp of the last answer of any kind; 0 = never.</summary>
     public long LastAnswer => Volatile.Read(ref _lastAnswer);

@@ -13,12 +13,12 @@ namespace PgRaft.Consensus.Leadership;
 internal readonly record struct Liveness(bool? Value, DateTimeOffset? Since);
 
 /// <summary>Signs of life of one member.</summary>
-/// <param name="lately">How long a sign of life, or its absence, counts.</param>
+/// <param name="window">How long a sign of life, or its absence, counts.</param>
 /// <param name="clock">The node's clock.</param>
-internal sealed class Presence(TimeSpan lately, TimeProvider clock)
+internal sealed class Presence(TimeSpan window, TimeProvider clock)
 {
     private readonly Lock _gate = new();
-    private readonly long _lately = (long)(lately.TotalSeconds * clock.TimestampFrequency);
+    private readonly long _window = (long)(window.TotalSeconds * clock.TimestampFrequency);
     private long _heardAt;
     private long _failedAt;
     private Moment _last;
@@ -68,8 +68,8 @@ internal sealed class Presence(TimeSpan lately, TimeProvider clock)
 
     private Liveness At(long now)
     {
-        long heardEnd = _heardAt + _lately;
-        long failedEnd = _failedAt + _lately;
+        long heardEnd = _heardAt + _window;
+        long failedEnd = _failedAt + _window;
         var first = After(_afterLast, Math.Min(heardEnd, failedEnd), now);
         return After(first, Math.Max(heardEnd, failedEnd), now);
     }
@@ -82,7 +82,7 @@ internal sealed class Presence(TimeSpan lately, TimeProvider clock)
             : before;
     }
 
-    private bool? ValueAt(long now) => _heardAt != 0 && now < _heardAt + _lately ? true
-        : _failedAt > _heardAt && now < _failedAt + _lately ? false
+    private bool? ValueAt(long now) => _heardAt != 0 && now < _heardAt + _window ? true
+        : _failedAt > _heardAt && now < _failedAt + _window ? false
         : null;
 }

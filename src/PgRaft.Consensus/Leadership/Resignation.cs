@@ -18,7 +18,7 @@ internal sealed partial class Resignation(
     private long _givenUpTerm;
     private int _givingUpForDisk;
 
-    /// <summary>Leads no more, and does not stand for a while: another is to lead.</summary>
+    /// <summary>Leads no more, and does not campaign for a while: another is to lead.</summary>
     public async Task ResignAsync()
     {
         candidacy.Suppress();

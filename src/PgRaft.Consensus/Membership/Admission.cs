@@ -55,11 +55,11 @@ internal sealed class Admission(
         candidate.Peer.Contact.Advanced?.Invoke();
     }
 
-    // Who is down is reached by nobody, and is no reason against a new member.
+    // A member that is down is no reason against a new one.
     private MemberAddress[] MembersInTouch() =>
     [
         .. configurations.Latest.Configuration.Addresses.Where(a => a.NodeId == options.Self.NodeId
-            || others.Find(a.NodeId)?.Contact.HeardWithin(options.Lately) == true),
+            || others.Find(a.NodeId)?.Contact.HeardWithin(options.LivenessWindow) == true),
     ];
 
     private void Follow(RemoteMember candidate, long term, IProgress<JoinProgress>? progress)

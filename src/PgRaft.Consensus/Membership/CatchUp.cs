@@ -11,7 +11,7 @@ namespace PgRaft.Consensus.Membership;
 internal sealed class CatchUp(NodeOptions options, EngineLog log, ConsensusLoop loop)
 {
     /// <summary>How long writes may wait for the last entries.</summary>
-    public TimeSpan Patience { get; } = options.ElectionTimeout / 2;
+    public TimeSpan MaxWait { get; } = options.ElectionTimeout / 2;
 
     /// <summary>Waits until the rest takes no longer than writes should wait for it.</summary>
     /// <remarks><i>Source</i>: Ongaro 2014 §4.2.1, rounds of catching up.</remarks>
@@ -29,15 +29,15 @@ internal sealed class CatchUp(NodeOptions options, EngineLog log, ConsensusLoop 
                 await next.WaitAsync(token).ConfigureAwait(false);
             }
         }
-        while (Stopwatch.GetElapsedTime(start) > Patience / 5);
+        while (Stopwatch.GetElapsedTime(start) > MaxWait / 5);
     }
 
-    /// <summary>Waits for everything, and for a sign of life that is newer than the call: one that
-    /// has just died may have everything too.</summary>
+    /// <summary>Waits permanentlyything, and for a sign of life that is newer than the call: one
+    /// that has just died may have everything too.</summary>
     public async Task WhollyAsync(long term, RemoteMember target, CancellationToken token)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(token);
-        limit.CancelAfter(Patience);
+        limit.CancelAfter(MaxWait);
         long closedAt = options.Clock.GetTimestamp();
         var (nodeId, contact) = (target.Address.NodeId, target.Peer.Contact);
         for (var next = contact.NextMatch();

@@ -29,7 +29,7 @@ internal sealed class Greetings(
     /// <summary>Raised when a node of the same cluster_id belongs to another founding.</summary>
     public event Action<Hello>? FoundedApart;
 
-    /// <summary>Whom this node is about to add; 0 = nobody.</summary>
+    /// <summary>Whom this node is about to add; 0 = none.</summary>
     public int InvitedId
     {
         get => Volatile.Read(ref _invitedId);
@@ -80,7 +80,8 @@ internal sealed class Greetings(
     }
 
     /// <summary>Whether this node is a member and has never met another.</summary>
-    public bool IsToMeet(int nodeId) => membership.ClusterIncarnation is not 0 and var incarnation
+    public bool NeedsGreeting(int nodeId) =>
+        membership.ClusterIncarnation is not 0 and var incarnation
         && knownPeers.DataDirOf(nodeId, incarnation) == Guid.Empty;
 
     /// <summary>A node of this cluster has said hello.</summary>

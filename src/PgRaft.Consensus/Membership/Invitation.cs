@@ -26,7 +26,7 @@ internal static class Invitation
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
     // Whoever has just been started, or has lost a connection, is reached by then.
-    private static readonly TimeSpan LeastPatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan MinWait = TimeSpan.FromSeconds(2);
 
     /// <summary>Asks a node to join; returns when it is ready to be sent the log.</summary>
     /// <param name="peer">The node.</param>
@@ -57,7 +57,7 @@ internal static class Invitation
         CancellationToken token)
     {
         var limit = Reach.LimitOf(electionTimeoutMs);
-        var patience = limit * 2 > LeastPatience ? limit * 2 : LeastPatience;
+        var maxWait = limit * 2 > MinWait ? limit * 2 : MinWait;
         long began = Stopwatch.GetTimestamp();
         while (true)
         {
@@ -71,7 +71,7 @@ internal static class Invitation
                 return;
             }
 
-            if (Stopwatch.GetElapsedTime(began) > patience)
+            if (Stopwatch.GetElapsedTime(began) > maxWait)
             {
                 throw DoesNotReach(peer.Address, missed, members);
             }

@@ -17,7 +17,7 @@ namespace PgRaft.Consensus.Membership;
 /// <summary>The nodes that this one has met.</summary>
 internal sealed class KnownPeers
 {
-    // Hellos come from anybody who reaches the port.
+    // Hellos come from any host that reaches the port.
     private const int MaxNodes = 1024;
     private const int FoundingOffset = 8;
     private const int FirstEntry = FoundingOffset + sizeof(long);

@@ -1,5 +1,5 @@
 // Who must be there before a change of members is proposed. It takes effect before it is committed,
-// and where those who are to commit it cannot, no later change can mend that: it would have to be
+// and where those who are to commit it cannot, no later change can repair that: it would have to be
 // committed, too.
 //
 // Threading: any thread; the members do not change meanwhile. Failure: PgraftException; nothing has

@@ -20,7 +20,7 @@ internal sealed record HeardVersions(
 /// <summary>Keeps what was heard of versions.</summary>
 internal sealed class MemberVersions(NodeVersions own, int held)
 {
-    // Hellos come from anybody who reaches the port.
+    // Hellos come from any host that reaches the port.
     private const int MaxHeard = 1024;
 
     private readonly Lock _gate = new();

@@ -112,13 +112,13 @@ internal sealed class OtherMembers(
     /// <remarks>Followers have no other reason to connect, and the leader may be gone when one of
     /// them comes back with an empty data_dir. Not before there is a leader: then most members run.
     /// Who cannot be reached is tried again by its Peer.</remarks>
-    public void Meet()
+    public void GreetUnknown()
     {
         foreach (var member in InUse)
         {
-            if (greetings.IsToMeet(member.Address.NodeId))
+            if (greetings.NeedsGreeting(member.Address.NodeId))
             {
-                _ = member.Peer.MeetAsync();
+                _ = member.Peer.GreetAsync();
             }
         }
     }

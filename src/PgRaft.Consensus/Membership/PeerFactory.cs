@@ -18,7 +18,7 @@ internal sealed class PeerFactory(
     /// <param name="before">The connections to the same node at another address.</param>
     public Peer New(MemberAddress address, Peer? before = null)
     {
-        var contact = before?.Contact ?? new PeerContact(options.Clock, options.Lately);
+        var contact = before?.Contact ?? new PeerContact(options.Clock, options.LivenessWindow);
         return new Peer(
             address, kind => greetings.To(address.NodeId, kind), contact, logger, greetings.Heard,
             meters, security);

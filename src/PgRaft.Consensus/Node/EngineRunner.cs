@@ -66,7 +66,7 @@ internal sealed class EngineRunner(
         }
     }
 
-    /// <summary>Stops the engine for good. Whoever is replacing it starts another one first.
+    /// <summary>Stops the engine permanently. Whoever is replacing it starts another one first.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

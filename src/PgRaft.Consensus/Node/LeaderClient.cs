@@ -100,14 +100,14 @@ internal sealed class LeaderClient(
     /// <param name="mayConnect">Whether this node is a member already.</param>
     public void Heard(Peer leader, bool mayConnect)
     {
-        var patience = options.ElectionTimeout;
+        var maxWait = options.ElectionTimeout;
         if (!leader.Client.IsOpen && mayConnect)
         {
-            leader.Client.Prepare(patience);
+            leader.Client.Prepare(maxWait);
         }
 
-        leader.Client.HeardElsewhere(patience);
-        leader.Bulk.HeardElsewhere(patience);
+        leader.Client.HeardElsewhere(maxWait);
+        leader.Bulk.HeardElsewhere(maxWait);
     }
 
     /// <summary>Why requests do not get from here to the leader that this node follows; null = they

@@ -64,7 +64,7 @@ internal sealed class MemberReport(
 
         var contact = others.Find(nodeId)?.Contact;
         bool asks = active.HasSelf && (loop.View.LeaderTerm is not null || leaderId == 0);
-        return asks && contact is not null ? contact.HeardWithin(options.Lately) : null;
+        return asks && contact is not null ? contact.HeardWithin(options.LivenessWindow) : null;
     }
 
     private FollowerProgress ProgressOf(RemoteMember member, long term, bool isJoining)

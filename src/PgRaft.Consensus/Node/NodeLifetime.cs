@@ -2,7 +2,7 @@
 //
 // Much of its work is begun by an event, and has no caller who could be told of an error. Such an
 // error ends the node: nothing is repaired in flight.
-// Threading: any thread. Failure: Fail() ends the node once; whoever hosts it sees Failure complete
+// Threading: any thread. Failure: Fail() ends the node once; its host sees Failure complete
 // and takes it down.
 using Microsoft.Extensions.Logging;
 using PgRaft.Core;
@@ -62,7 +62,7 @@ internal sealed partial class NodeLifetime(ILogger logger) : IDisposable
         }
     }
 
-    /// <summary>Throws when the node is to stop. Whoever hosts a node that has failed is about to
+    /// <summary>Throws when the node is to stop. The host of a node that has failed is about to
     /// stop it.</summary>
     public void RequireNotStopping()
     {

@@ -115,7 +115,7 @@ internal sealed class NodeParts : IAsyncDisposable
 
     private void OnLogChanged()
     {
-        Member.Candidacy.LookAtVote();
+        Member.Candidacy.DetectCandidacy();
         Leader.Leadership.GiveUpIfOvertaken();
         RaiseChanged();
     }
@@ -129,7 +129,7 @@ internal sealed class NodeParts : IAsyncDisposable
     private void OnSettled()
     {
         RaiseChanged();
-        Member.Others.Meet();
+        Member.Others.GreetUnknown();
     }
 
     private void OnLeaderChanged(bool isAnotherNode)
@@ -137,7 +137,7 @@ internal sealed class NodeParts : IAsyncDisposable
         Member.Candidacy.LeaderChanged();
         if (isAnotherNode)
         {
-            Member.Others.Meet();
+            Member.Others.GreetUnknown();
         }
     }
 
@@ -145,7 +145,7 @@ internal sealed class NodeParts : IAsyncDisposable
     {
         if (Member.Engine.IsKnown)
         {
-            Leader.End.LookForLaterTerm();
+            Leader.End.DetectLaterTerm();
             Member.Role.Note();
         }
 

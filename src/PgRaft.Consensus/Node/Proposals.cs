@@ -2,7 +2,7 @@
 // when it has been applied here.
 //
 // Why it is hard: what has entered the log may be committed at any later time, whatever becomes of
-// this node and of the caller's patience. So there are three outcomes: done, not done, unknown.
+// this node and of the caller's timeout. So there are three outcomes: done, not done, unknown.
 // Threading: any thread; the caller's may be the one that serves all clients, and never waits for a
 // disk. Failure: PgraftException as IRaftNode says.
 using System.Diagnostics;
@@ -49,11 +49,11 @@ internal sealed class Proposals(
     public void Reopen(long term)
     {
         log.CloseTerm(term, closed: false);
-        LookAgain();
+        WakeWaiting();
     }
 
     /// <summary>Proposals that wait for the term to be open again find out who leads.</summary>
-    public void LookAgain() => Interlocked.Exchange(ref _reopened, NewSignal()).TrySetResult();
+    public void WakeWaiting() => Interlocked.Exchange(ref _reopened, NewSignal()).TrySetResult();
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Proposal> AnswerAsync(

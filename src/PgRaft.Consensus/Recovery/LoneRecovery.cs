@@ -1,4 +1,4 @@
-// Going on with what this member has when the majority is lost for ever.
+// Going on with what this member has when the majority is lost permanently.
 //
 // Why it is hard: whoever was left behind may come back; as for a restored backup, the cluster that
 // begins again has a new founding and far later terms (Restoration).

@@ -20,7 +20,7 @@ internal sealed class LostMajorityCheck(
     NodeLifetime life)
 {
     // Long enough for a busy machine to answer, however short elections are.
-    private static readonly TimeSpan ShortestPatience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MinWait = TimeSpan.FromSeconds(1);
 
     private int SelfId => options.Self.NodeId;
 
@@ -112,12 +112,12 @@ internal sealed class LostMajorityCheck(
 
     private async Task<Answer> AskAsync(Peer peer, CancellationToken token)
     {
-        var patience = TimeSpan.FromMilliseconds(options.ElectionTimeoutMs * 2);
+        var maxWait = TimeSpan.FromMilliseconds(options.ElectionTimeoutMs * 2);
         try
         {
             var answer = await peer.Client.CallAsync(
                 MessageType.Report, new FrameWriter(),
-                patience > ShortestPatience ? patience : ShortestPatience, token)
+                maxWait > MinWait ? maxWait : MinWait, token)
                 .ConfigureAwait(false);
             return new Answer(true, NodeReport.Read(new BodyReader(answer)));
         }

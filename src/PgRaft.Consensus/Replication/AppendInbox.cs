@@ -13,7 +13,7 @@ namespace PgRaft.Consensus.Replication;
 internal sealed class AppendInbox(TimeProvider clock) : IDisposable
 {
     /// <summary>How long a range is kept without another part.</summary>
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(30);
 
     private const int FirstAllocationBytes = 1024 * 1024;
     private readonly Lock _gate = new();
@@ -52,7 +52,7 @@ internal sealed class AppendInbox(TimeProvider clock) : IDisposable
             _silence ??= clock.CreateTimer(
                 static inbox => ((AppendInbox)inbox!).GiveUp(), this, Timeout.InfiniteTimeSpan,
                 Timeout.InfiniteTimeSpan);
-            _silence.Change(Patience, Timeout.InfiniteTimeSpan);
+            _silence.Change(MaxWait, Timeout.InfiniteTimeSpan);
             return _bytes.AsMemory(0, _filled);
         }
     }

@@ -93,7 +93,7 @@ internal sealed partial class MemberLink
     {
         var parts = call.Parts;
 
-        // Whoever waits for a node to be added would take its silence for standing still.
+        // The client that adds a node would take its silence for a lack of progress.
         peer.Contact.Advanced?.Invoke();
         bool isLast = parts.Here + _partSize.Bytes >= parts.Range.Bytes;
         if (ReportPart(call.Outbox.Term, call.SentAt, isLast))

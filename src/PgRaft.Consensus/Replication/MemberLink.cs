@@ -244,7 +244,7 @@ internal sealed partial class MemberLink(
     }
 
     // A member that got the entry which removes it, when the others did not, would refuse them its
-    // vote for their shorter logs and could not stand for election itself (Ongaro 2014 §4.2.2).
+    // vote for their shorter logs and could not campaign itself (Ongaro 2014 §4.2.2).
     private void LeaveOutOwnRemoval(List<LogRecord> batch)
     {
         for (int i = 0; i < batch.Count; i++)

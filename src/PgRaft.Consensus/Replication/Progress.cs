@@ -13,10 +13,10 @@ internal readonly record struct MemberProgress(
 internal sealed class Progress(int nodeId, long nextIndex, long now)
 {
     // Enough for a message every ten milliseconds to the other side of the earth.
-    private const int MostUnderWay = 32;
+    private const int MaxInFlight = 32;
 
     private int _failures;
-    private int _underWay;
+    private int _inFlight;
 
     /// <summary>Who it is.</summary>
     public int NodeId => nodeId;
@@ -31,13 +31,13 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     public long NextIndex { get; private set; } = nextIndex;
 
     /// <summary>Whether a message, a snapshot or an attempt to connect is under way.</summary>
-    public bool IsBusy => _underWay > 0;
+    public bool IsBusy => _inFlight > 0;
 
     /// <summary>Whether it is far away, and has so far taken all that it was sent.</summary>
     public bool IsFar { get; private set; }
 
     /// <summary>Whether it can be sent more while other messages are under way.</summary>
-    public bool TakesMore => IsFar && _underWay < MostUnderWay;
+    public bool TakesMore => IsFar && _inFlight < MaxInFlight;
 
     /// <summary>The last entry that is under way, if it is far.</summary>
     public long SentIndex { get; private set; }
@@ -53,7 +53,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     public bool IsHeld { get; private set; }
 
     /// <summary>Whether it could not be reached, the last two times.</summary>
-    public bool IsAway => _failures > 1;
+    public bool IsUnreachable => _failures > 1;
 
     /// <summary>When the newest message left.</summary>
     public long SentAt { get; private set; }
@@ -81,7 +81,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     public void Sent(long at, MessageKind kind, long lastIndex)
     {
         WaitsSince = IsBusy ? WaitsSince : at;
-        _underWay++;
+        _inFlight++;
         IsFar &= kind == MessageKind.Append;
         (IsHeld, IsWriting, TakesSnapshot) = (false, false, kind == MessageKind.Snapshot);
         (SentAt, SentIndex) = (at, lastIndex);
@@ -90,7 +90,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     /// <summary>It has answered a part of what is under way, and the next one leaves.</summary>
     public void PartAnswered(in PartAnswer answer, long at)
     {
-        // A snapshot begins anew each time: that it began is no reason to try again at once.
+        // A snapshot begins again each time: that it began is no reason to try again at once.
         Promised(answer.SentAt, answer.ElectionTimeoutMs);
         SentAt = WaitsSince = at;
         IsWriting = answer.IsLastNext;
@@ -106,7 +106,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     /// <summary>What was under way for longest is not any more.</summary>
     public void Ended(long at)
     {
-        _underWay = Math.Max(0, _underWay - 1);
+        _inFlight = Math.Max(0, _inFlight - 1);
         (TakesSnapshot, IsWriting) = (false, false);
         WaitsSince = at;
     }
@@ -155,7 +155,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
         if (!IsBusy)
         {
             _failures++;
-            IsHeld = IsAway;
+            IsHeld = IsUnreachable;
         }
     }
 

@@ -2,15 +2,15 @@
 // whether a majority still follows. A pure state machine: what happens comes in, what is to be done
 // goes out. ConsensusLoop feeds it and carries out its instructions.
 //
-//   an entry was appended -> a batch leaves (BatchPacer), to each member that is not busy
+//   an entry was appended -> a batch leaves (ReplicationBatcher), to each member that is not busy
 //   a member has answered -> its match index grows -> what a majority has on disk is committed
 //                         -> what a majority has acknowledged confirms reads, and renews the lease
 //   writers were answered -> they may write again: the next batch waits for some of them
 //   time has passed       -> heartbeats; without a majority's answers the term ends
 //
-// Each member has its own pace: one that is slow or away holds up nobody. It has one message under
-// way, unless it is so far away that new entries would wait longer for its answer than the message
-// takes.
+// Each member has its own pace: one that is slow or unreachable delays no other. It has one message
+// under way, unless it is so far away that new entries would wait longer for its answer than the
+// message takes.
 //
 // Why it is hard: an entry of an earlier term that a majority has can still be replaced. Only one
 // of the leader's own term commits, and with it all before it. And the majority is one of the
@@ -28,7 +28,7 @@ internal sealed class Replicator
     private readonly int _selfId;
     private readonly ILogIndexes _log;
     private readonly ReplicationSettings _settings;
-    private readonly BatchPacer _pacer;
+    private readonly ReplicationBatcher _batcher;
 
     // The entry with which the term began. All from there on are of this term.
     private readonly long _termIndex;
@@ -53,7 +53,7 @@ internal sealed class Replicator
         _selfId = selfId;
         _log = log;
         _settings = settings;
-        _pacer = new BatchPacer(settings);
+        _batcher = new ReplicationBatcher(settings);
         _termIndex = log.LastIndex;
         _sentIndex = _termIndex;
         _committedIndex = _answeredIndex = _termIndex - 1;
@@ -63,7 +63,7 @@ internal sealed class Replicator
     public long Term { get; }
 
     /// <summary>Whether new entries are to wait for others before they are written.</summary>
-    public bool WritersAreMany => _pacer.WritersAreMany;
+    public bool WritersAreMany => _batcher.WritersAreMany;
 
     /// <summary>Until when no other member can lead; 0 = no majority has answered.</summary>
     public long LeaseEnd { get; private set; }
@@ -84,7 +84,7 @@ internal sealed class Replicator
 
     /// <summary>These are the members from now on.</summary>
     /// <param name="voters">Who counts: the newest configuration in the log.</param>
-    /// <param name="joiningId">Who is about to be added, and catches up; 0 = nobody.</param>
+    /// <param name="joiningId">Who is about to be added, and catches up; 0 = none.</param>
     /// <param name="now">The time.</param>
     /// <param name="todo">Receives what is to be done.</param>
     public void SetMembers(Configuration voters, int joiningId, long now, Instructions todo)
@@ -132,7 +132,7 @@ internal sealed class Replicator
     {
         long last = _log.LastIndex;
         if (last > _sentIndex
-            && _pacer.Appended(
+            && _batcher.Appended(
                 last, _committedIndex, _sentIndex > _answeredIndex, IsMajorityFar, now))
         {
             BeginBatch(now, todo);
@@ -157,7 +157,7 @@ internal sealed class Replicator
 
         long answered = index - _answeredIndex;
         _answeredIndex = index;
-        if (_pacer.Answered(answered, index, _log.LastIndex, now))
+        if (_batcher.Answered(answered, index, _log.LastIndex, now))
         {
             BeginBatch(now, todo);
             return;
@@ -174,8 +174,8 @@ internal sealed class Replicator
         WakeForBatch(todo);
     }
 
-    /// <summary>Somebody needs to know that this node still leads: everybody is sent something, now
-    /// or after what is under way.</summary>
+    /// <summary>A caller needs to know that this node still leads: each member is sent something,
+    /// now or after what is under way.</summary>
     public void Ask(long now, Instructions todo)
     {
         _askedAt = now;
@@ -184,9 +184,6 @@ internal sealed class Replicator
     }
 
     /// <summary>A member has answered a message.</summary>
-    /// <param name="answer">What it said.</param>
-    /// <param name="now">The time.</param>
-    /// <param name="todo">Receives what is to be done.</param>
     public void Answered(in AppendAnswer answer, long now, Instructions todo)
     {
         if (Find(answer.NodeId) is not { } member)
@@ -289,14 +286,14 @@ internal sealed class Replicator
     /// <summary>Time has passed.</summary>
     public void Tick(long now, Instructions todo)
     {
-        if (_pacer.WaitsUntil != 0 && now >= _pacer.WaitsUntil)
+        if (_batcher.WaitsUntil != 0 && now >= _batcher.WaitsUntil)
         {
             BeginBatch(now, todo);
         }
-        else if (_pacer.WaitsUntil != 0)
+        else if (_batcher.WaitsUntil != 0)
         {
             // A timer may go off early.
-            todo.Wake(_pacer.WaitsUntil + _settings.Millisecond);
+            todo.Wake(_batcher.WaitsUntil + _settings.Millisecond);
         }
 
         int present = _voters.Contains(_selfId) ? 1 : 0;
@@ -338,7 +335,7 @@ internal sealed class Replicator
     private void BeginBatch(long now, Instructions todo)
     {
         _sentIndex = _log.LastIndex;
-        _pacer.Began(now);
+        _batcher.Began(now);
         todo.WritesGathered = true;
         SendToAll(now, todo);
         Count(now, todo);
@@ -352,12 +349,12 @@ internal sealed class Replicator
         }
     }
 
-    // What the member lacks, or a heartbeat if it is due or somebody has asked.
+    // What the member lacks, or a heartbeat if it is due or a caller has asked.
     private void Send(Progress member, long now, Instructions todo, bool isWanted = false)
     {
         // Members whose heartbeats are due almost together get them together.
         bool isDue = now - member.SentAt >= _settings.Heartbeat * 7 / 8;
-        bool isAsked = member.SentAt < _askedAt && !member.IsAway;
+        bool isAsked = member.SentAt < _askedAt && !member.IsUnreachable;
         bool isLacking = (isWanted || member.NextIndex <= _sentIndex) && !member.IsHeld;
         if (member.IsBusy)
         {
@@ -459,9 +456,9 @@ internal sealed class Replicator
 
     private void WakeForBatch(Instructions todo)
     {
-        if (_pacer.WaitsUntil != 0)
+        if (_batcher.WaitsUntil != 0)
         {
-            todo.Wake(_pacer.WaitsUntil);
+            todo.Wake(_batcher.WaitsUntil);
         }
     }
 

@@ -21,7 +21,7 @@ internal sealed partial class SnapshotInbox(
     SnapshotStore store, ILogger logger, int segmentBytes, TimeProvider clock) : IDisposable
 {
     // Three times what the sender waits for the answer to a piece (SnapshotSender).
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(30);
 
     // By how much a timer may.
     private static readonly TimeSpan Early = TimeSpan.FromMilliseconds(10);
@@ -130,7 +130,7 @@ internal sealed partial class SnapshotInbox(
         _silence ??= clock.CreateTimer(
             static inbox => _ = ((SnapshotInbox)inbox!).DropSilentAsync(), this,
             Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        _silence.Change(Patience, Timeout.InfiniteTimeSpan);
+        _silence.Change(MaxWait, Timeout.InfiniteTimeSpan);
     }
 
     private async Task DropSilentAsync()
@@ -139,7 +139,7 @@ internal sealed partial class SnapshotInbox(
         lock (_gate)
         {
             // A piece may have come since the timer went off; and it may go off early.
-            var left = Patience - clock.GetElapsedTime(_lastPieceAt);
+            var left = MaxWait - clock.GetElapsedTime(_lastPieceAt);
             if (left <= TimeSpan.Zero)
             {
                 Drop();

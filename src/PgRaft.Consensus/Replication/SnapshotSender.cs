@@ -84,7 +84,7 @@ internal sealed class SnapshotSender(
     // Not awaited: that would be done by the pool.
     private static void Read(Stream content, Span<byte> into) => content.ReadExactly(into);
 
-    // Whoever waits for a node to be added would take its silence for standing still.
+    // The client that adds a node would take its silence for a lack of progress.
     private async Task<(long Term, SnapshotAnswer Answer)> InstallAsync(
         long length, CancellationToken token)
     {

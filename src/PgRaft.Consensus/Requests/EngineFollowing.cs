@@ -15,7 +15,7 @@ internal sealed class EngineFollowing(NodeOptions options)
     private long _heardAt;
     private bool _isPassed;
 
-    /// <summary>Whether entries are being taken past the engine, which must not stand for election
+    /// <summary>Whether entries are being taken past the engine, which must not campaign
     /// meanwhile: heartbeats wait until they are on disk.</summary>
     public bool IsPassed
     {

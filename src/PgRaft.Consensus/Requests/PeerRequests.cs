@@ -81,8 +81,8 @@ internal sealed class PeerRequests(
     {
         long term = body.Int64();
         long lastIndex = body.Int64();
-        bool stands = campaign.TryBegin(term, sender, lastIndex);
-        answer.Int64(log.Term).Byte(stands ? (byte)1 : (byte)0);
+        bool campaigns = campaign.TryBegin(term, sender, lastIndex);
+        answer.Int64(log.Term).Byte(campaigns ? (byte)1 : (byte)0);
         return ValueTask.CompletedTask;
     }
 

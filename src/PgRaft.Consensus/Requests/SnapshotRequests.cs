@@ -1,6 +1,6 @@
 // The receiving side of a snapshot: each piece is also a heartbeat, a snapshot that is already
 // covered is not refused but acknowledged, and one for which there is no room is refused: the
-// leader begins anew later, and until then this node has the old one, its log and its vote.
+// leader begins again later, and until then this node has the old one, its log and its vote.
 // Threading: called concurrently for different connections; what touches the disk leaves the pool.
 // Failure: as PeerRequests, but want of room for what arrives, up to its getting a name, ends
 // nothing but the transfer (SnapshotInbox).

@@ -2,7 +2,7 @@
 //
 // A leader's lease rests on these guards: no vote in the first election timeout after a start
 // (hazard 8), nor within one of a leader's sign of life (hazards 23 and 24). A candidate that the
-// leader itself has let stand does not wait for the leader to fall silent (IsTransferElection).
+// leader itself has let campaign does not wait for the leader to fall silent (IsTransferElection).
 // Threading: called concurrently for different connections; votes take turns with appends. Failure:
 // as PeerRequests.
 using DotNext.Net.Cluster.Consensus.Raft;
@@ -62,8 +62,8 @@ internal sealed class VoteRequests(
             long lastTerm = body.Int64();
             long consentTerm = body.Rest.IsEmpty ? 0 : body.Int64();
             if (IsTransferElection(term, consentTerm)
-                ? await StandAsideAsync(term).ConfigureAwait(false)
-                : await MayVoteAndPromisesAsync().ConfigureAwait(false))
+                ? await YieldToTransferAsync(term).ConfigureAwait(false)
+                : await MayVoteWithLockoutAsync().ConfigureAwait(false))
             {
                 result = await keeper.VoteAsync(
                     sender,
@@ -99,8 +99,9 @@ internal sealed class VoteRequests(
             return false;
         }
 
-        // Hazard 24: the engine keeps faith for its own randomised timeout, so the first candidate
-        // would have to wait for the slowest voter. From here on the lower bound has passed.
+        // Hazard 24: the engine refuses votes for its own randomised timeout, so the first
+        // candidate would have to wait for the slowest voter. From here on the lower bound has
+        // passed.
         if (loop.View.LeaderTerm is null)
         {
             EnginePrivates.ForgetLeaderContact(engine.Value);
@@ -110,7 +111,7 @@ internal sealed class VoteRequests(
     }
 
     // From now on for the present timeout; how long it was before counts no more.
-    private async ValueTask<bool> MayVoteAndPromisesAsync()
+    private async ValueTask<bool> MayVoteWithLockoutAsync()
     {
         bool mayVote = MayVote();
         if (mayVote)
@@ -121,13 +122,13 @@ internal sealed class VoteRequests(
         return mayVote;
     }
 
-    // Whether the leader of the term before this election has consented to it, so that nobody need
-    // keep faith with it. Before it did, it gave up its lease of that term for good: a consent that
-    // arrives late, or twice, concerns an election of which no lease is left to protect, and it is
-    // good for that election alone. A lease of any later term was acknowledged by a majority that
-    // votes in that term's election or in later ones only. So it does not matter whom this node has
-    // heard, and whether it remembers (docs/consensus.md). What it has voted it must remember all
-    // the same.
+    // Whether the leader of the term before this election has consented to it, so that no voter
+    // need wait for its lockout. Before it did, it gave up its lease of that term permanently: a
+    // consent that arrives late, or twice, concerns an election of which no lease is left to
+    // protect, and it is good for that election alone. A lease of any later term was acknowledged
+    // by a majority that votes in that term's election or in later ones only. So it does not matter
+    // whom this node has heard, and whether it remembers (docs/consensus.md). What it has voted it
+    // must remember all the same.
     // Source: Ongaro 2014 §4.2.3.
     private bool IsTransferElection(long term, long consentTerm) =>
         consentTerm != 0 && consentTerm == term - 1 && !loop.HoldsLease
@@ -135,7 +136,7 @@ internal sealed class VoteRequests(
 
     // The leader that has consented votes as well. Hazard 24: the engine refuses while it has heard
     // a leader lately.
-    private async ValueTask<bool> StandAsideAsync(long term)
+    private async ValueTask<bool> YieldToTransferAsync(long term)
     {
         if (log.Term < term)
         {

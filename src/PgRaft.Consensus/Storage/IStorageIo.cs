@@ -72,7 +72,7 @@ internal interface IStorageFile : IDisposable
     void Write(long offset, ReadOnlySpan<byte> data);
 
     /// <summary>Returns when everything written is on disk, and the length with it. When it
-    /// throws, what was written since the last success is in doubt for ever: calling it again
+    /// throws, what was written since the last success is in doubt permanently: calling it again
     /// proves nothing.</summary>
     void Sync();
 }

@@ -6,7 +6,7 @@
 // touches the newest segment's End, the buffer and the files; entries are taken and results
 // published under _gate. An entry cut off while it was being written is on disk but not in the log:
 // _inFlightEnd says how much of the batch still counts.
-// Failure: any exception ends the thread and fails the log for good.
+// Failure: any exception ends the thread and fails the log permanently.
 using System.Diagnostics;
 using Microsoft.Win32.SafeHandles;
 using PgRaft.Core;

@@ -1,5 +1,5 @@
 // The durable Raft log: entries in memory at once, on disk a moment later, one write and one
-// fdatasync for everything that came meanwhile (docs/formats.md gives format and crash anatomy).
+// fdatasync permanentlyything that came meanwhile (docs/formats.md gives format and crash anatomy).
 //
 // Why it is hard: entries are replaced as well as appended. Nothing on disk is ever overwritten: a
 // replacement is appended, and its lower index supersedes what stands before it, in one atomic
@@ -64,8 +64,8 @@ public sealed partial class SegmentedLog : IDisposable
     /// </summary>
     public Action<long>? Durable { get; set; }
 
-    /// <summary>Raised once, when storage has failed for good, by the thread that found out; from
-    /// then on every call throws the reason.</summary>
+    /// <summary>Raised once, when storage has failed permanently, by the thread that found out;
+    /// from then on every call throws the reason.</summary>
     public Action<Exception>? Failed { get; set; }
 
     /// <summary>Told of syncs and bytes; to be set before anything is appended.</summary>

@@ -79,7 +79,7 @@ internal sealed partial class ConnectionHealth(MemberAddress member, ILogger log
         LogRestored(logger, member.NodeId, member.Host, member.Port, seconds);
     }
 
-    // Under the lock. A reason that follows another does not begin the failure anew.
+    // Under the lock. A reason that follows another does not begin the failure again.
     private void Begin(string? refusal)
     {
         if (!_failing)

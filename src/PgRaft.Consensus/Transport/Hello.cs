@@ -14,8 +14,8 @@ namespace PgRaft.Consensus.Transport;
 /// <param name="ClusterIncarnation">Founding the node belongs to; 0 = none yet.</param>
 /// <param name="NodeId">Who speaks.</param>
 /// <param name="TargetId">Whom it means to reach.</param>
-/// <param name="ElectionTimeoutMs">Its lower election timeout: how long it keeps faith with a
-/// leader.</param>
+/// <param name="ElectionTimeoutMs">Its lower election timeout: how long it refuses votes after it
+/// has heard a leader.</param>
 /// <param name="Version">Its pgraft version, for people.</param>
 internal sealed record Hello(
     ChannelKind Kind,
@@ -125,8 +125,8 @@ internal sealed record Hello(
         return IsFoundedApart(mine)
             ? $"node {NodeId} and node {mine.NodeId} {FoundedApart}"
             : KnewByAnother(mine) && mine.KnewByAnother(this)
-            ? $"node {NodeId} and node {mine.NodeId} each had a different pgraft.data_dir when they "
-                + "last connected"
+            ? $"node {NodeId} and node {mine.NodeId} each had a different pgraft.data_dir when "
+                + "they last connected"
             : null;
     }
 

@@ -31,7 +31,7 @@ internal enum MessageType : byte
     /// <summary>A client's request, passed on to the leader.</summary>
     Forward = 9,
 
-    /// <summary>The leader asks a member to stand for election at once (Ongaro 2014 §3.10).
+    /// <summary>The leader asks a member to campaign at once (Ongaro 2014 §3.10).
     /// </summary>
     TimeoutNow = 10,
 

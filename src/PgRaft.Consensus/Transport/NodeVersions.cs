@@ -3,7 +3,7 @@
 // that have none in common, or of which one could not read the other's data, refuse each other.
 //
 // Protocol: a new message, a new field in one, another meaning of an old one need a new number, and
-// code for both until the older one is dropped. The hello itself must stay readable for ever.
+// code for both until the older one is dropped. The hello itself must stay readable permanently.
 // Threading: immutable. Failure: none.
 using System.Globalization;
 using PgRaft.Core;

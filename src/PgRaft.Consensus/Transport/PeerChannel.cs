@@ -21,7 +21,7 @@ internal sealed class PeerChannel : IAsyncDisposable
 {
     private static readonly TimeSpan LookupLimit = TimeSpan.FromSeconds(5);
 
-    // Once the addresses are known: another dial would ask for them anew, and knock at once. A
+    // Once the addresses are known: another dial would ask for them again, and knock at once. A
     // member may be as far away as the election timeout allows.
     private static readonly TimeSpan LeastConnectLimit = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan MostConnectLimit = TimeSpan.FromSeconds(5);
@@ -50,7 +50,7 @@ internal sealed class PeerChannel : IAsyncDisposable
 
     /// <summary>Prepares a channel; connects at the first call.</summary>
     /// <param name="target">The member to call.</param>
-    /// <param name="hello">Gives this node's hello for that member, anew for each
+    /// <param name="hello">Gives this node's hello for that member, again for each
     /// connection.</param>
     /// <param name="health">Told of connections made and broken.</param>
     /// <param name="meters">Told of the bytes that pass.</param>
@@ -196,16 +196,16 @@ internal sealed class PeerChannel : IAsyncDisposable
     /// <exception cref="PeerUnavailableException">It cannot be reached, or refuses.</exception>
     /// <exception cref="OperationCanceledException"><paramref name="token"/> was cancelled, or the
     /// channel closed.</exception>
-    public Task MendAsync(CancellationToken token) =>
+    public Task ReconnectAsync(CancellationToken token) =>
         _wasUsed ? OpenAsync(token) : Task.CompletedTask;
 
     /// <summary>Connects, unless there is a connection.</summary>
-    /// <exception cref="PeerUnavailableException">As of <see cref="MendAsync"/>.</exception>
-    /// <exception cref="OperationCanceledException">As of <see cref="MendAsync"/>.</exception>
+    /// <exception cref="PeerUnavailableException">As of <see cref="ReconnectAsync"/>.</exception>
+    /// <exception cref="OperationCanceledException">As of <see cref="ReconnectAsync"/>.</exception>
     public Task OpenAsync(CancellationToken token) =>
-        IsOpen ? Task.CompletedTask : OpenAnewAsync(token);
+        IsOpen ? Task.CompletedTask : ReopenAsync(token);
 
-    private async Task OpenAnewAsync(CancellationToken token)
+    private async Task ReopenAsync(CancellationToken token)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(token, _closed.Token);
         await ConnectAsync(limit.Token).ConfigureAwait(false);

@@ -25,7 +25,7 @@ internal interface IPeerHandler
     /// <summary>Handles a request; writes the answer's body.</summary>
     ValueTask HandleAsync(Hello peer, Frame request, FrameWriter answer, CancellationToken token);
 
-    /// <summary>The answer has left, or there is none: what nobody waited for can be done now.
+    /// <summary>The answer has left, or there is none: deferred work may run now.
     /// </summary>
     void Answered()
     {
@@ -78,7 +78,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
         _bound.FirstOrDefault(address => !LocalAddresses.Have(address));
 
     /// <summary>Binds and starts accepting.</summary>
-    /// <param name="host">Host name, IP address, or "*" for every address.</param>
+    /// <param name="host">Host name, IP address, or "*" permanentlyy address.</param>
     /// <param name="port">TCP port.</param>
     /// <param name="token">Ends name resolution.</param>
     /// <exception cref="PgraftException">The address cannot be bound.</exception>
@@ -247,31 +247,31 @@ internal sealed partial class PeerListener : IAsyncDisposable
 
         var mine = _handler.Greeting(peer);
         var answer = new FrameWriter();
-        string? stranger = peer.IdentityRefusal(mine);
-        string? reason = stranger ?? peer.VersionRefusal(mine);
+        string? foreign = peer.IdentityRefusal(mine);
+        string? reason = foreign ?? peer.VersionRefusal(mine);
         answer.Byte(reason is null ? (byte)0 : (byte)1);
         if (reason is not null)
         {
             answer.Text(reason);
         }
 
-        if (stranger is null)
+        if (foreign is null)
         {
             mine.Write(answer);
         }
 
-        Note(peer.NodeId, from, stranger, reason);
+        Note(peer.NodeId, from, foreign, reason);
 
         await frames.WriteAsync(answer.Finish(MessageType.Hello, 0), limit.Token)
             .ConfigureAwait(false);
         return reason is null ? peer : null;
     }
 
-    private void Note(int nodeId, string from, string? stranger, string? reason)
+    private void Note(int nodeId, string from, string? foreign, string? reason)
     {
-        if (stranger is not null)
+        if (foreign is not null)
         {
-            Complain(from, stranger);
+            Complain(from, foreign);
         }
         else if (reason is not null)
         {

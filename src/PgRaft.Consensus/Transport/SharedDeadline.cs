@@ -1,5 +1,6 @@
 // A deadline for a stream of short calls that follow one another. Arming a timer for each would
-// wake the timer thread at every heartbeat; this one is armed anew only when half of it is used up.
+// wake the timer thread at every heartbeat; this one is armed again only when half of it is used
+// up.
 // Threading: one caller at a time. Failure: none.
 using System.Diagnostics;
 

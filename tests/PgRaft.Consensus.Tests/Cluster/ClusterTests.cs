@@ -10,7 +10,7 @@ public sealed class ClusterTests
     [InlineData(1)]
     [InlineData(3)]
     [InlineData(5)]
-    public async Task ElectsOneLeaderAndReplicatesToAll(int size)
+    public async Task Elects_one_leader_and_replicates_to_all(int size)
     {
         await using var cluster = await TestCluster.FoundAsync(size);
         var leader = await cluster.LeaderAsync();
@@ -28,7 +28,7 @@ public sealed class ClusterTests
     [Theory]
     [InlineData(3, 1)]
     [InlineData(5, 2)]
-    public async Task SurvivesTheLossOfAMinority(int size, int lost)
+    public async Task Survives_the_loss_of_a_minority(int size, int lost)
     {
         await using var cluster = await TestCluster.FoundAsync(size);
         for (int i = 0; i < lost; i++)
@@ -46,7 +46,7 @@ public sealed class ClusterTests
 
     // It asks the leader nothing; what the leader sends is the sign of life, as long as it comes.
     [Fact]
-    public async Task AFollowerKnowsItsLeaderToBeAlive()
+    public async Task A_follower_knows_its_leader_to_be_alive()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -59,7 +59,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task RestartedMembersCatchUp()
+    public async Task Restarted_members_catch_up()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (_, followers) = await cluster.RolesAsync();
@@ -75,7 +75,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task EverythingAcknowledgedSurvivesARestartOfAll()
+    public async Task Everything_acknowledged_survives_a_restart_of_all()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         for (int i = 0; i < 100; i++)
@@ -90,7 +90,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task ALaggingMemberIsCaughtUpByASnapshot()
+    public async Task A_lagging_member_is_caught_up_by_a_snapshot()
     {
         var small = TestCluster.DefaultRuntime with
         {
@@ -118,7 +118,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task FoundsAloneAndGrowsAndShrinks()
+    public async Task Founds_alone_and_grows_and_shrinks()
     {
         await using var cluster = new TestCluster();
         var first = cluster.Add(1);
@@ -148,7 +148,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task ReadBarrierOnAFollowerSeesEveryEarlierWrite()
+    public async Task Read_barrier_on_a_follower_sees_every_earlier_write()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -162,7 +162,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task AReadIsConfirmedByAMajority()
+    public async Task A_read_is_confirmed_by_a_majority()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -176,7 +176,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task WithoutAMajorityWritesAreUnknownAndReadsTimeOut()
+    public async Task Without_a_majority_writes_are_unknown_and_reads_time_out()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: 2000);
         var (leader, followers) = await cluster.RolesAsync();
@@ -198,7 +198,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task YieldingMakesAnotherMemberLead()
+    public async Task Yielding_makes_another_member_lead()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var leader = await cluster.LeaderAsync();
@@ -210,7 +210,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task FoundingTwiceIsRefused()
+    public async Task Founding_twice_is_refused()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         var error = await Assert.ThrowsAsync<PgraftException>(
@@ -219,7 +219,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task ALostTermFileIsRefused()
+    public async Task A_lost_term_file_is_refused()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await cluster[1].PutAsync("k", "v", TestCluster.Limit);
@@ -231,7 +231,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
-    public async Task ABusyPortIsAClearError()
+    public async Task A_busy_port_is_a_clear_error()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await using var other = new TestCluster { ClusterId = "other" };

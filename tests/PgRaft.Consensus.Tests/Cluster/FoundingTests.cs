@@ -10,7 +10,7 @@ namespace PgRaft.Consensus.Tests.Cluster;
 public sealed class FoundingTests
 {
     [Fact]
-    public async Task AFoundingWhoseTimeRunsOutIsNotCalledUndone()
+    public async Task A_founding_whose_time_runs_out_is_not_called_undone()
     {
         await using var cluster = new TestCluster();
         var node = cluster.Add(1);
@@ -38,7 +38,7 @@ public sealed class FoundingTests
     }
 
     [Fact]
-    public async Task AFoundingThatMayBeOnDiskIsNotCalledUndone()
+    public async Task A_founding_that_may_be_on_disk_is_not_called_undone()
     {
         await using var cluster = new TestCluster();
         var node = cluster.Add(1);
@@ -61,7 +61,7 @@ public sealed class FoundingTests
     [Theory]
     [InlineData(StatusCode.IoError)]
     [InlineData(StatusCode.DiskFull)]
-    public async Task AFoundingWhoseNameMayNotBeOnDiskEndsTheNode(StatusCode code)
+    public async Task A_founding_whose_name_may_not_be_on_disk_ends_the_node(StatusCode code)
     {
         await using var cluster = new TestCluster();
         var node = cluster.Add(1);

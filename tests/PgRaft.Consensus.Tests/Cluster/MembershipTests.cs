@@ -16,7 +16,7 @@ public sealed class MembershipTests
     private const int NotTold = 127;
 
     [Fact]
-    public async Task OneChangeAtATimeAndACancelledOneLeavesNothingBehind()
+    public async Task One_change_at_a_time_and_a_cancelled_one_leaves_nothing_behind()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         var leader = cluster[1];
@@ -49,7 +49,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task AnAdditionThatIsCutOffInTheMiddleCanBeDoneAnew()
+    public async Task An_addition_that_is_cut_off_in_the_middle_can_be_done_anew()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await FillAsync(cluster[1], 500);
@@ -77,7 +77,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task ProgressIsReportedAndShown()
+    public async Task Progress_is_reported_and_shown()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await FillAsync(cluster[1], 300);
@@ -103,7 +103,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task ASnapshotForAJoinerIsReportedInBytes()
+    public async Task A_snapshot_for_a_joiner_is_reported_in_bytes()
     {
         await using var cluster = await TestCluster.FoundAsync(
             1,
@@ -125,7 +125,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task ARemovedMemberIsToldAndKeepsQuiet()
+    public async Task A_removed_member_is_told_and_keeps_quiet()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: 1000);
         var (leader, followers) = await cluster.RolesAsync();
@@ -148,7 +148,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task AMemberThatWasDownWhenItWasRemovedLearnsItWhenItAsks()
+    public async Task A_member_that_was_down_when_it_was_removed_learns_it_when_it_asks()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -174,7 +174,7 @@ public sealed class MembershipTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task ARemovedNodeComesBackUnderItsIdWithOrWithoutItsData(bool emptied)
+    public async Task A_removed_node_comes_back_under_its_id_with_or_without_its_data(bool emptied)
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -206,7 +206,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task ANodeThatHasSeenALaterTermIsRefusedUntilItIsEmptied()
+    public async Task A_node_that_has_seen_a_later_term_is_refused_until_it_is_emptied()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -233,7 +233,7 @@ public sealed class MembershipTests
 
     // Nothing it acknowledges may count: it no longer has what it had.
     [Fact]
-    public async Task AMemberWhoseDataWasEmptiedIsNoVoterUntilItIsAddedAgain()
+    public async Task A_member_whose_data_was_emptied_is_no_voter_until_it_is_added_again()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -256,7 +256,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task ALeaderThatHasLostItsMajorityChangesNothing()
+    public async Task A_leader_that_has_lost_its_majority_changes_nothing()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -288,7 +288,7 @@ public sealed class MembershipTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task AFollowerMovesBeforeOrAfterTheClusterIsTold(bool toldFirst)
+    public async Task A_follower_moves_before_or_after_the_cluster_is_told(bool toldFirst)
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -329,7 +329,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task ALeaderMoves()
+    public async Task A_leader_moves()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -350,7 +350,7 @@ public sealed class MembershipTests
 
     // The other one cannot reach it, but it can reach the other one.
     [Fact]
-    public async Task OneOfTwoMovesFirstAndTellsTheClusterItself()
+    public async Task One_of_two_moves_first_and_tells_the_cluster_itself()
     {
         await using var cluster = await TestCluster.FoundAsync(2);
         var (leader, followers) = await cluster.RolesAsync();
@@ -368,7 +368,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task AnAddressThatWorksAtOnceCostsNoLease()
+    public async Task An_address_that_works_at_once_costs_no_lease()
     {
         // Long enough that a busy machine does not end a lease by itself.
         await using var cluster = await TestCluster.FoundAsync(2, electionTimeout: 3000);
@@ -399,7 +399,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task AChangeIsRefusedWhileTheLastOneIsNotCommitted()
+    public async Task A_change_is_refused_while_the_last_one_is_not_committed()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(
@@ -433,7 +433,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task AnAddressOfAnotherNodeIsRefused()
+    public async Task An_address_of_another_node_is_refused()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();

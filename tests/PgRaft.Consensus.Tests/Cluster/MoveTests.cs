@@ -13,7 +13,7 @@ public sealed class MoveTests
     // The configuration was read under one leadership; under the next another may be in force, of
     // which that one knows nothing: two majorities without a member in common.
     [Fact]
-    public async Task AMoveEndsWithTheLeadershipThatBeganIt()
+    public async Task A_move_ends_with_the_leadership_that_began_it()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };

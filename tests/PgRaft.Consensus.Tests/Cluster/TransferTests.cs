@@ -25,7 +25,8 @@ public sealed class TransferTests
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(5)]
-    public async Task TheChosenMemberLeadsTheNextTermLongBeforeAnElectionTimeout(int size)
+    public async Task The_chosen_member_leads_the_next_term_long_before_an_election_timeout(
+        int size)
     {
         await using var cluster = await TestCluster.FoundAsync(size, electionTimeout: PatientMs);
         var shortest = TimeSpan.MaxValue;
@@ -51,7 +52,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task WritesWaitAndNoneFailsOrIsLost()
+    public async Task Writes_wait_and_none_fails_or_is_lost()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         using var stop = new CancellationTokenSource();
@@ -76,7 +77,7 @@ public sealed class TransferTests
 
     // Neither was a leader missed, nor a majority.
     [Fact]
-    public async Task TheLogAndTheHistoryCallAHandoverWhatItIs()
+    public async Task The_log_and_the_history_call_a_handover_what_it_is()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: PatientMs);
         await cluster.LeaderAsync();
@@ -121,7 +122,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task WithoutATargetTheMostUpToDateMemberTakesOver()
+    public async Task Without_a_target_the_most_up_to_date_member_takes_over()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(3, network: network);
@@ -170,7 +171,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task ATargetThatDoesNotCatchUpLeavesTheLeaderLeadingItsTerm()
+    public async Task A_target_that_does_not_catch_up_leaves_the_leader_leading_its_term()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(3, network: network);
@@ -200,7 +201,7 @@ public sealed class TransferTests
 
     // It has everything, but it may be dead since: to ask it would cost a term.
     [Fact]
-    public async Task ATargetThatHasFallenSilentIsNotAsked()
+    public async Task A_target_that_has_fallen_silent_is_not_asked()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(3, network: network);
@@ -220,7 +221,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task ATargetThatDoesNotAnswerOrIsNoMemberIsRefused()
+    public async Task A_target_that_does_not_answer_or_is_no_member_is_refused()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -236,7 +237,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task AloneThereIsNobodyToTakeOver()
+    public async Task Alone_there_is_nobody_to_take_over()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         var error = await Assert.ThrowsAsync<PgraftException>(
@@ -250,7 +251,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task ToItselfIsDoneOnceAMajorityConfirmsThatItLeads()
+    public async Task To_itself_is_done_once_a_majority_confirms_that_it_leads()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -265,7 +266,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task WhileAMemberIsBeingAddedThereIsNoTransfer()
+    public async Task While_a_member_is_being_added_there_is_no_transfer()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var leader = await cluster.LeaderAsync();
@@ -285,7 +286,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task BeforeAStopAnotherMemberTakesOver()
+    public async Task Before_a_stop_another_member_takes_over()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: PatientMs);
         var shortest = TimeSpan.MaxValue;
@@ -309,7 +310,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task AStopIsNotHeldUpWhenNobodyCanTakeOver()
+    public async Task A_stop_is_not_held_up_when_nobody_can_take_over()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: PatientMs);
         var (leader, followers) = await cluster.RolesAsync();
@@ -326,7 +327,7 @@ public sealed class TransferTests
     }
 
     [Fact]
-    public async Task TwoOfTwoCanHandOverBackAndForthWhileOneIsRemoved()
+    public async Task Two_of_two_can_hand_over_back_and_forth_while_one_is_removed()
     {
         await using var cluster = await TestCluster.FoundAsync(2, electionTimeout: PatientMs);
         for (int round = 0; round < 4; round++)

@@ -29,7 +29,7 @@ public sealed class VersionTests
     };
 
     [Fact]
-    public async Task NeighbouringVersionsWorkTogether()
+    public async Task Neighbouring_versions_work_together()
     {
         await using var cluster = await ThreeAsync(n =>
         {
@@ -57,7 +57,7 @@ public sealed class VersionTests
 
     // A member knocks many times a second. It is refused by both, and both say it once.
     [Fact]
-    public async Task AMemberThatIsTooNewIsRefusedAndNamedOnce()
+    public async Task A_member_that_is_too_new_is_refused_and_named_once()
     {
         await using var cluster = await ThreeAsync(_ => { });
         var (_, followers) = await cluster.RolesAsync();
@@ -114,7 +114,7 @@ public sealed class VersionTests
 
     // One that is away is another matter than one that refuses, and both are said.
     [Fact]
-    public async Task ARefusalAfterASilenceIsSaid()
+    public async Task A_refusal_after_a_silence_is_said()
     {
         await using var cluster = await ThreeAsync(_ => { });
         var (leader, followers) = await cluster.RolesAsync();
@@ -138,7 +138,7 @@ public sealed class VersionTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task AMemberWhoseVersionDoesNotFitIsNotAdded(bool isOld)
+    public async Task A_member_whose_version_does_not_fit_is_not_added(bool isOld)
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         var joiner = await BesideAsync(cluster, isOld ? TooOld : TooNew);
@@ -157,7 +157,7 @@ public sealed class VersionTests
     }
 
     [Fact]
-    public async Task ANodeOfAnotherIdIsNotAddedAndTheAdviceIsAboutThat()
+    public async Task A_node_of_another_id_is_not_added_and_the_advice_is_about_that()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         var joiner = await BesideAsync(cluster, Now);
@@ -170,7 +170,7 @@ public sealed class VersionTests
     }
 
     [Fact]
-    public async Task WhatNotEveryMemberReadsIsNotProposed()
+    public async Task What_not_every_member_reads_is_not_proposed()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         byte[] command = CommandEncoder.KvDelete("k"u8);
@@ -186,7 +186,7 @@ public sealed class VersionTests
     // A leader does not send such an entry. One that does anyway is not believed: acknowledged, the
     // entry would be committed and could never be applied here.
     [Fact]
-    public async Task AnEntryOfANewerVersionIsNotTakenIn()
+    public async Task An_entry_of_a_newer_version_is_not_taken_in()
     {
         await using var cluster = await ThreeAsync(_ => { });
         var (leader, followers) = await cluster.RolesAsync();
@@ -210,7 +210,7 @@ public sealed class VersionTests
     }
 
     [Fact]
-    public async Task ALogOfANewerVersionIsNotStartedFrom()
+    public async Task A_log_of_a_newer_version_is_not_started_from()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await cluster.PutAsync("k", "v");

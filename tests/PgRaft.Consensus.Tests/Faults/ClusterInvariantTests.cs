@@ -9,7 +9,7 @@ public sealed class ClusterInvariantTests
     private readonly ClusterInvariants _invariants = new();
 
     [Fact]
-    public void OneLeaderATerm()
+    public void One_leader_a_term()
     {
         _invariants.Leads(1, 5);
         _invariants.Leads(1, 5);
@@ -20,7 +20,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void OneVoteATermAndTermsThatNeverGoBack()
+    public void One_vote_a_term_and_terms_that_never_go_back()
     {
         _invariants.HasVoted(1, 5, 2);
         _invariants.HasVoted(1, 5, 0);
@@ -37,7 +37,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void NeitherTermNorVoteIsLostWithThePower()
+    public void Neither_term_nor_vote_is_lost_with_the_power()
     {
         _invariants.Remembers(1, (5, 2), (5, 2));
         _invariants.Remembers(1, (5, 0), (5, 3));
@@ -50,7 +50,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void OneEntryAnIndexAndTerm()
+    public void One_entry_an_index_and_term()
     {
         _invariants.HasEntry(1, Entry(7, 5, "a"));
         _invariants.HasEntry(2, Entry(7, 5, "a"));
@@ -63,7 +63,7 @@ public sealed class ClusterInvariantTests
     [Theory]
     [InlineData(6, "a")]
     [InlineData(5, "b")]
-    public void OneCommittedEntryAnIndex(long term, string payload)
+    public void One_committed_entry_an_index(long term, string payload)
     {
         _invariants.HasCommitted(1, Entry(7, 5, "a"), 5);
         _invariants.HasCommitted(2, Entry(7, 5, "a"), 8);
@@ -73,7 +73,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void WhatIsCommittedIsInEveryLaterLeadersLog()
+    public void What_is_committed_is_in_every_later_leaders_log()
     {
         _invariants.HasCommitted(1, Entry(7, 5, "a"), 8);
         _invariants.HasCommitted(2, Entry(7, 5, "a"), 6);
@@ -86,7 +86,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void EqualStatesAtEqualIndexes()
+    public void Equal_states_at_equal_indexes()
     {
         _invariants.HasState(1, 7, "x");
         _invariants.HasState(2, 7, "x");
@@ -97,7 +97,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void TheCommitIndexNeverGoesBack()
+    public void The_commit_index_never_goes_back()
     {
         _invariants.CommitMoved(1, 7, 7);
         Holds();
@@ -106,7 +106,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void OneLeaseAtATime()
+    public void One_lease_at_a_time()
     {
         _invariants.HoldsLease(1, 5, 1_000_000, 2_000_000);
         _invariants.HoldsLease(1, 5, 1_500_000, 2_500_000);
@@ -118,7 +118,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void ALeaseIsNotRenewedWhileAnotherIsHeld()
+    public void A_lease_is_not_renewed_while_another_is_held()
     {
         _invariants.HoldsLease(1, 5, 1_000_000, 2_000_000);
         _invariants.HoldsLease(2, 6, 3_000_000, 9_000_000);
@@ -128,7 +128,7 @@ public sealed class ClusterInvariantTests
     }
 
     [Fact]
-    public void ALeaseThatWasGivenUpIsInNobodysWay()
+    public void A_lease_that_was_given_up_is_in_nobodys_way()
     {
         bool isGivenUp = false;
         _invariants.HoldsLease(1, 5, 1_000_000, 9_000_000, () => isGivenUp);

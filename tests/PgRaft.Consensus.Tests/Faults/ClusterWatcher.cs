@@ -90,7 +90,7 @@ internal sealed class ClusterWatcher : IAsyncDisposable
 
         LookAtLeadership(member, node, nodeId);
         Invariants.IsInTerm(nodeId, node.Log.Term);
-        LookAtVote(member, nodeId);
+        DetectCandidacy(member, nodeId);
         LookAtLog(node, nodeId, progress);
         if (_looks % LooksPerHash == 0)
         {
@@ -139,7 +139,7 @@ internal sealed class ClusterWatcher : IAsyncDisposable
     private long Seen(long index) => Invariants.CommittedEntries[index].Term;
 
     // What is on its disk: a vote counts from when it is durable.
-    private void LookAtVote(TestNode member, int nodeId)
+    private void DetectCandidacy(TestNode member, int nodeId)
     {
         if (VoteOnDisk(member) is { } vote)
         {

@@ -20,7 +20,7 @@ public sealed class FaultTests
     [InlineData(6, 5)]
     [InlineData(7, 5)]
     [InlineData(8, 7)]
-    public async Task NothingIsViolated(int seed, int size)
+    public async Task Nothing_is_violated(int seed, int size)
     {
         var kept = Directory.CreateTempSubdirectory("pgraft-histories-");
         try
@@ -86,7 +86,7 @@ public sealed class FaultTests
 
     // make fault-runs RUNS= SEED= SIZE= AT_ONCE= KEEP=
     [Fact(Explicit = true)]
-    public async Task ManyRuns()
+    public async Task Many_runs()
     {
         int runs = Setting("PGRAFT_FAULT_RUNS", 100);
         int firstSeed = Setting("PGRAFT_FAULT_SEED", 1);

@@ -39,7 +39,7 @@ public sealed class AppendInboxTests
         var clock = new OneTimer();
         using var inbox = new AppendInbox(clock);
         inbox.Take(Founding, Part(offset: 0, 1, 2));
-        Assert.Equal(AppendInbox.Patience, clock.Due);
+        Assert.Equal(AppendInbox.MaxWait, clock.Due);
         inbox.Drop(new EntryRange(5, 6, 1, 10));
         Assert.NotEqual(0, inbox.HeldBytes);
         clock.GoOff!();

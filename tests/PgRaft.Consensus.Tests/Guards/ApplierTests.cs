@@ -14,22 +14,23 @@ public sealed class ApplierTests
     private static readonly byte[] SmallPut = CommandEncoder.KvPut("key"u8, "value"u8);
 
     [Fact]
-    public Task AFewSmallEntriesAreAppliedByWhoCommits() => CommitAsync(true, SmallPut, SmallPut);
+    public Task
+        A_few_small_entries_are_applied_by_who_commits() => CommitAsync(true, SmallPut, SmallPut);
 
     [Fact]
-    public Task ManyEntriesAreAppliedElsewhere() =>
+    public Task Many_entries_are_applied_elsewhere() =>
         CommitAsync(false, [.. Enumerable.Repeat(SmallPut, 5)]);
 
     [Fact]
-    public Task ALargeValueIsAppliedElsewhere() =>
+    public Task A_large_value_is_applied_elsewhere() =>
         CommitAsync(false, CommandEncoder.KvPut("key"u8, new byte[100_000]));
 
     [Fact]
-    public Task ACompactionIsAppliedElsewhere() =>
+    public Task A_compaction_is_applied_elsewhere() =>
         CommitAsync(false, SmallPut, CommandEncoder.KvCompact(1));
 
     [Fact]
-    public async Task NothingIsAppliedAfterTheEnd()
+    public async Task Nothing_is_applied_after_the_end()
     {
         await using var fixture = new LogFixture();
         await ReceiveAsync(fixture, SmallPut);
@@ -40,7 +41,7 @@ public sealed class ApplierTests
 
     // Sent again it would be refused, as not newer than what is there.
     [Fact]
-    public async Task WhatFailsOnceASnapshotHasItsNameEndsTheNode()
+    public async Task What_fails_once_a_snapshot_has_its_name_ends_the_node()
     {
         await using var fixture = new LogFixture();
         var later = new StateMachine();

@@ -14,7 +14,8 @@ public sealed class DeposedLeaderTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task AllThatItCouldNotCommitIsKnownToBeUndoneOnceTheNextLeads(bool firstIsGone)
+    public async Task All_that_it_could_not_commit_is_known_to_be_undone_once_the_next_leads(
+        bool firstIsGone)
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(3, network: network);
@@ -45,7 +46,7 @@ public sealed class DeposedLeaderTests
     }
 
     [Fact]
-    public async Task WhatAFenceKeepsOutCountsAsRefused()
+    public async Task What_a_fence_keeps_out_counts_as_refused()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         long old = cluster[1].Node.Status.Term;

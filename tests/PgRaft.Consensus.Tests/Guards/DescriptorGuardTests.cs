@@ -10,7 +10,7 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class DescriptorGuardTests
 {
     [Fact]
-    public async Task TenThousandEntriesNeedNoMoreDescriptorsAndNoMapping()
+    public async Task Ten_thousand_entries_need_no_more_descriptors_and_no_mapping()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);

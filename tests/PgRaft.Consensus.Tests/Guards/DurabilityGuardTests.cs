@@ -13,7 +13,7 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class DurabilityGuardTests
 {
     [Fact]
-    public async Task AFollowerAcknowledgesOnlyWhatIsOnDisk()
+    public async Task A_follower_acknowledges_only_what_is_on_disk()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -49,7 +49,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task ADelayedDuplicateDoesNotDropAcknowledgedEntries()
+    public async Task A_delayed_duplicate_does_not_drop_acknowledged_entries()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -60,7 +60,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task AConflictDropsTheOldSuffix()
+    public async Task A_conflict_drops_the_old_suffix()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -73,7 +73,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task ACommittedEntryIsNeverReplaced()
+    public async Task A_committed_entry_is_never_replaced()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -86,7 +86,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task ALeaderTakesNoEntriesOfItsOwnTermFromOthers()
+    public async Task A_leader_takes_no_entries_of_its_own_term_from_others()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(3);
@@ -97,7 +97,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task AVoteThatWouldChangeEndsTheNode()
+    public async Task A_vote_that_would_change_ends_the_node()
     {
         await using var fixture = new LogFixture();
         Exception? failed = null;
@@ -110,7 +110,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task ACommitThatWasOvertakenDoesNotHoldBackTheNewer()
+    public async Task A_commit_that_was_overtaken_does_not_hold_back_the_newer()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -124,7 +124,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task ALeaderOfAnOldTermCannotAppend()
+    public async Task A_leader_of_an_old_term_cannot_append()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(5);
@@ -136,7 +136,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task AProposalIsCopied()
+    public async Task A_proposal_is_copied()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         byte[] command = CommandEncoder.KvPut("key"u8, "value"u8);
@@ -147,7 +147,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task AnotherEntryAtItsIndexMeansNotDone()
+    public async Task Another_entry_at_its_index_means_not_done()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -162,7 +162,7 @@ public sealed class DurabilityGuardTests
     }
 
     [Fact]
-    public async Task ASoleVoterBeginsANewTermAtEveryStart()
+    public async Task A_sole_voter_begins_a_new_term_at_every_start()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         long term = cluster[1].Node.Status.Term;

@@ -10,7 +10,7 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class EarlierLifeTests
 {
     [Fact]
-    public async Task AnEmptiedFounderTakesNoPartUntilItIsAddedAgain()
+    public async Task An_emptied_founder_takes_no_part_until_it_is_added_again()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (_, followers) = await cluster.RolesAsync();
@@ -33,7 +33,7 @@ public sealed class EarlierLifeTests
 
     // What it had acknowledged may be on the lost leader alone.
     [Fact]
-    public async Task AFollowerTellsItWhenTheLeaderIsGone()
+    public async Task A_follower_tells_it_when_the_leader_is_gone()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -51,7 +51,7 @@ public sealed class EarlierLifeTests
 
     // The first configuration that it sees, in a snapshot, is not yet one in which it is a member.
     [Fact]
-    public async Task AMemberThatWasAddedMeetsTheOthers()
+    public async Task A_member_that_was_added_meets_the_others()
     {
         await using var cluster = new TestCluster();
         cluster.Runtime = cluster.Runtime with { MaxLogEntries = 0 };
@@ -85,7 +85,7 @@ public sealed class EarlierLifeTests
 
     // Nobody ever met it.
     [Fact]
-    public async Task AFounderThatStartsLateVotes()
+    public async Task A_founder_that_starts_late_votes()
     {
         await using var cluster = new TestCluster();
         cluster.AddMany(3);
@@ -102,7 +102,7 @@ public sealed class EarlierLifeTests
 
     // It was the only founder, and others were added.
     [Fact]
-    public async Task AnEmptiedOnlyFounderDoesNotLeadBesideTheOthers()
+    public async Task An_emptied_only_founder_does_not_lead_beside_the_others()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         cluster[1].InitialCluster = cluster.InitialCluster;
@@ -126,7 +126,7 @@ public sealed class EarlierLifeTests
 
     // The hello comes before any request.
     [Fact]
-    public async Task WhoIsToldGivesNoVoteAndTakesNoEntriesFromThenOn()
+    public async Task Who_is_told_gives_no_vote_and_takes_no_entries_from_then_on()
     {
         await using var cluster = await FounderAmongAbsentAsync();
         var founder = cluster[1];
@@ -144,7 +144,7 @@ public sealed class EarlierLifeTests
 
     // Anybody can say it.
     [Fact]
-    public async Task AHelloOfNoFoundingIsNeitherBelievedNorRemembered()
+    public async Task A_hello_of_no_founding_is_neither_believed_nor_remembered()
     {
         await using var cluster = await FounderAmongAbsentAsync();
         var founder = cluster[1];
@@ -160,7 +160,7 @@ public sealed class EarlierLifeTests
 
     // They may contradict what the cluster has.
     [Fact]
-    public async Task WhoHasTakenEntriesBeforeItIsToldJoinsNobodyWithThem()
+    public async Task Who_has_taken_entries_before_it_is_told_joins_nobody_with_them()
     {
         await using var cluster = await FounderAmongAbsentAsync();
         var founder = cluster[1];

@@ -20,7 +20,7 @@ public sealed class ElectionGuardTests
 
     // The engine would count votes by the old members until it has taken over the new ones.
     [Fact]
-    public async Task AnAppendIsAcknowledgedOnlyWhenItsConfigurationIsInUse()
+    public async Task An_append_is_acknowledged_only_when_its_configuration_is_in_use()
     {
         using var two = new AbsentMember(2);
         await using var cluster = new TestCluster();
@@ -47,7 +47,7 @@ public sealed class ElectionGuardTests
 
     // The peer would elect it; but who counts the votes is not who should.
     [Fact]
-    public async Task ANodeDoesNotStandWhileItsMembersAreNotSettled()
+    public async Task A_node_does_not_stand_while_its_members_are_not_settled()
     {
         var peer = new ScriptedPeer { Appends = true };
         await using var fake = await FakePeer.StartAsync(peer.Answer);
@@ -74,7 +74,7 @@ public sealed class ElectionGuardTests
     // The vote waits twice, because the candidate is made a member first (hazard 30): the
     // heartbeat could come between.
     [Fact]
-    public async Task AnAppendDuringAVoteIsNotAcknowledgedBesideIt()
+    public async Task An_append_during_a_vote_is_not_acknowledged_beside_it()
     {
         var peer = new ScriptedPeer();
         await using var fake = await FakePeer.StartAsync(peer.Answer);
@@ -198,7 +198,7 @@ public sealed class ElectionGuardTests
 
     // The engine ends a leadership after it has saved the term that ends it; held in between.
     [Fact]
-    public async Task ALeaderSaysNotThatItLeadsALaterTerm()
+    public async Task A_leader_says_not_that_it_leads_a_later_term()
     {
         var peer = new ScriptedPeer { Votes = true, Appends = true };
         await using var fake = await FakePeer.StartAsync(peer.Answer);
@@ -248,7 +248,7 @@ public sealed class ElectionGuardTests
     [Theory]
     [InlineData(true, StatusCode.DiskFull)]
     [InlineData(false, StatusCode.IoError)]
-    public async Task ATermThatCannotBeSavedEndsTheNode(bool isFull, StatusCode expected)
+    public async Task A_term_that_cannot_be_saved_ends_the_node(bool isFull, StatusCode expected)
     {
         var peer = new ScriptedPeer();
         await using var fake = await FakePeer.StartAsync(peer.Answer);
@@ -270,7 +270,7 @@ public sealed class ElectionGuardTests
 
     // Only the log hangs: a term could still be saved, and its peer would elect it.
     [Fact]
-    public async Task ANodeWhoseLogStandsStillDoesNotStand()
+    public async Task A_node_whose_log_stands_still_does_not_stand()
     {
         var peer = new ScriptedPeer { Votes = true, Appends = true };
         await using var fake = await FakePeer.StartAsync(peer.Answer);
@@ -300,7 +300,7 @@ public sealed class ElectionGuardTests
 
     // To the engine an answer that makes no sense would be the end of the election, or of the node.
     [Fact]
-    public async Task AMemberThatAnswersNonsenseDoesNotEndAnElection()
+    public async Task A_member_that_answers_nonsense_does_not_end_an_election()
     {
         await using var fake = await FakePeer.StartAsync((_, answer, _) =>
         {

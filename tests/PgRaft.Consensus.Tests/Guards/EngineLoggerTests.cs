@@ -12,7 +12,7 @@ public sealed class EngineLoggerTests
     private readonly List<(LogLevel Level, string Text)> _lines = [];
 
     [Fact]
-    public void ErrorsComeThroughAndTheRestIsChatter()
+    public void Errors_come_through_and_the_rest_is_chatter()
     {
         var logger = new EngineLogger(new Recorder(_lines), () => false, () => { });
 
@@ -24,7 +24,7 @@ public sealed class EngineLoggerTests
 
     // Removing a member cancels the calls to it.
     [Fact]
-    public void ACancelledCallIsNoError()
+    public void A_cancelled_call_is_no_error()
     {
         var logger = new EngineLogger(new Recorder(_lines), () => false, () => { });
 
@@ -35,7 +35,7 @@ public sealed class EngineLoggerTests
 
     // A full disk ends the node, which says so; the rounds on their way then fail one by one.
     [Fact]
-    public void AFailureOfTheLogIsReportedOnce()
+    public void A_failure_of_the_log_is_reported_once()
     {
         var logger = new EngineLogger(new Recorder(_lines), () => false, () => { });
         var first = new PgraftException(StatusCode.DiskFull, "cannot write: the disk is full");

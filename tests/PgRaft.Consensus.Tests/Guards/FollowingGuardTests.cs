@@ -14,7 +14,7 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class FollowingGuardTests
 {
     [Fact]
-    public async Task WhatALeaderSendsInASteadyStreamDoesNotWakeTheEngine()
+    public async Task What_a_leader_sends_in_a_steady_stream_does_not_wake_the_engine()
     {
         // It hears of its leader again after a fiftieth of this.
         await using var cluster = await TestCluster.BlankNodeAsync(electionTimeout: 60_000);
@@ -34,7 +34,7 @@ public sealed class FollowingGuardTests
     // A leader with much to send sends nothing else. A follower that does not hear it would ask for
     // votes in vain, and again too late when it is really gone.
     [Fact]
-    public async Task AFollowerThatIsKeptBusyHearsItsLeader()
+    public async Task A_follower_that_is_kept_busy_hears_its_leader()
     {
         int asked = 0;
         await using var other = await FakePeer.StartAsync(
@@ -66,7 +66,7 @@ public sealed class FollowingGuardTests
 
     // Its leader's heartbeats wait for the same turn.
     [Fact]
-    public async Task AFollowerThatWaitsForItsDiskDoesNotStand()
+    public async Task A_follower_that_waits_for_its_disk_does_not_stand()
     {
         var peer = new ScriptedPeer();
         await using var other = await FakePeer.StartAsync(peer.Answer, nodeId: 3);
@@ -100,7 +100,7 @@ public sealed class FollowingGuardTests
     }
 
     [Fact]
-    public async Task NothingIsTakenOfATermThatIsOver()
+    public async Task Nothing_is_taken_of_a_term_that_is_over()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -113,7 +113,7 @@ public sealed class FollowingGuardTests
     [Theory]
     [InlineData(1, 2)]
     [InlineData(2, 1)]
-    public async Task NothingIsTakenThatDoesNotFollowWhatIsThere(
+    public async Task Nothing_is_taken_that_does_not_follow_what_is_there(
         long previousIndex, long previousTerm)
     {
         await using var fixture = new LogFixture();
@@ -125,7 +125,7 @@ public sealed class FollowingGuardTests
     }
 
     [Fact]
-    public async Task ItIsAnsweredOnlyWhenItIsOnDisk()
+    public async Task It_is_answered_only_when_it_is_on_disk()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -140,7 +140,7 @@ public sealed class FollowingGuardTests
 
     // What this node holds beyond them may be another leader's, and is not what was committed.
     [Fact]
-    public async Task ItCommitsNoFurtherThanWhatWasSent()
+    public async Task It_commits_no_further_than_what_was_sent()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -153,7 +153,7 @@ public sealed class FollowingGuardTests
 
     // A leader and its client wait for the answer, and nobody for the rest.
     [Fact]
-    public async Task ItAnswersBeforeItApplies()
+    public async Task It_answers_before_it_applies()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -169,7 +169,7 @@ public sealed class FollowingGuardTests
 
     // It may be the one that serves all sockets.
     [Fact]
-    public async Task AnAnswerDoesNotKeepItsThreadWhileATermIsBeingWritten()
+    public async Task An_answer_does_not_keep_its_thread_while_a_term_is_being_written()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);

@@ -16,7 +16,7 @@ public sealed class FoundingGuardTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
     [Fact]
-    public async Task WhoHasEntriesOfOneFoundingIsNotAddedByAnother()
+    public async Task Who_has_entries_of_one_founding_is_not_added_by_another()
     {
         await using var invited = await InvitedAsync();
         var (cluster, leader, other) = invited;
@@ -34,7 +34,7 @@ public sealed class FoundingGuardTests
     }
 
     [Fact]
-    public async Task WhoHasNoneYetTakesThemFromWhoAskedLast()
+    public async Task Who_has_none_yet_takes_them_from_who_asked_last()
     {
         await using var invited = await InvitedAsync();
         var (cluster, leader, other) = invited;
@@ -49,7 +49,7 @@ public sealed class FoundingGuardTests
 
     // What is on its way when another founding asks is not taken either.
     [Fact]
-    public async Task WhatWaitsForItsTurnIsJudgedByWhatWasSaidBeforeIt()
+    public async Task What_waits_for_its_turn_is_judged_by_what_was_said_before_it()
     {
         using var disk = new GatedIo();
         await using var cluster = new TestCluster();
@@ -75,7 +75,7 @@ public sealed class FoundingGuardTests
 
     // Of another cluster with the same name, from which it had not been heard before.
     [Fact]
-    public async Task ARemovalFromAnotherClusterIsNothingToANodeThatIsFounded()
+    public async Task A_removal_from_another_cluster_is_nothing_to_a_node_that_is_founded()
     {
         using var disk = new GatedIo();
         await using var cluster = new TestCluster();
@@ -102,7 +102,7 @@ public sealed class FoundingGuardTests
 
     // A leader that could not add it had told what it had committed.
     [Fact]
-    public async Task WhatAnotherClusterHasCommittedIsForgottenByAFounding()
+    public async Task What_another_cluster_has_committed_is_forgotten_by_a_founding()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using (var leader = FakePeer.Call(cluster[1].Address, 2))
@@ -122,7 +122,7 @@ public sealed class FoundingGuardTests
 
     // A node that went on alone is a million terms ahead.
     [Fact]
-    public async Task WhoIsRefusedForItsFoundingLeavesTheTermAsItIs()
+    public async Task Who_is_refused_for_its_founding_leaves_the_term_as_it_is()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -137,7 +137,7 @@ public sealed class FoundingGuardTests
     }
 
     [Fact]
-    public async Task AnAdditionThatBrokeOffIsNotGoneOnWithByAnotherFounding()
+    public async Task An_addition_that_broke_off_is_not_gone_on_with_by_another_founding()
     {
         await using var cluster = new TestCluster();
         var founder = cluster.Add(1);
@@ -168,7 +168,7 @@ public sealed class FoundingGuardTests
 
     // Whoever removed it may be asked to add it again, and give up.
     [Fact]
-    public async Task AnAdditionThatBrokeOffLeavesARemovedNodeRemoved()
+    public async Task An_addition_that_broke_off_leaves_a_removed_node_removed()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: 2000);
         var (leader, followers) = await cluster.RolesAsync();
@@ -201,7 +201,7 @@ public sealed class FoundingGuardTests
 
     // It asks nobody.
     [Fact]
-    public async Task ARemovedNodeDoesNotSayWhoIsAlive()
+    public async Task A_removed_node_does_not_say_who_is_alive()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: 2000);
         var (leader, followers) = await cluster.RolesAsync();
@@ -222,7 +222,7 @@ public sealed class FoundingGuardTests
     [Theory]
     [InlineData(1, 0)]
     [InlineData(2, 9)]
-    public async Task AShorterNoticeIsRead(byte kind, long removedIndex)
+    public async Task A_shorter_notice_is_read(byte kind, long removedIndex)
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await cluster[1].StopAsync();

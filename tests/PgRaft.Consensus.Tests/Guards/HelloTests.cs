@@ -8,14 +8,14 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class HelloTests
 {
     [Fact]
-    public void AHelloIsReadAsItWasWritten()
+    public void A_hello_is_read_as_it_was_written()
     {
         var hello = Of(2, protocol: new(3, 5), data: new(2, 4)) with { DataHeld = 3 };
         Assert.Equal(hello, Copy(hello));
     }
 
     [Fact]
-    public void WhatALaterVersionAddsIsPassedOver()
+    public void What_a_later_version_adds_is_passed_over()
     {
         var hello = Of(2, protocol: new(3, 5));
         var writer = new FrameWriter();
@@ -31,7 +31,7 @@ public sealed class HelloTests
     [InlineData(1, 3, 2, 5, 3)]
     [InlineData(2, 2, 1, 1, 0)]
     [InlineData(1, 2, 3, 4, 0)]
-    public void AConnectionSpeaksTheNewestCommonProtocol(
+    public void A_connection_speaks_the_newest_common_protocol(
         int myOldest, int myNewest, int theirOldest, int theirNewest, int spoken)
     {
         var mine = Of(1, new(myOldest, myNewest));
@@ -42,7 +42,7 @@ public sealed class HelloTests
     }
 
     [Fact]
-    public void ARefusalForTheProtocolNamesBothVersions()
+    public void A_refusal_for_the_protocol_names_both_versions()
     {
         var mine = Of(1, new(1, 2));
         var theirs = Of(2, new(3, 4)) with { Version = "3.0" };
@@ -57,7 +57,7 @@ public sealed class HelloTests
     [InlineData(3, 2, 2, true)]
     [InlineData(2, 2, 3, false)] // it does not read what is there
     [InlineData(2, 3, 3, false)] // nor anything this node could write
-    public void AMemberMustReadWhatTheOtherHasAndWrites(
+    public void A_member_must_read_what_the_other_has_and_writes(
         int theyRead, int myOldest, int iHold, bool isGood)
     {
         var mine = Of(1, data: new(myOldest, 3)) with { DataHeld = iHold };
@@ -75,7 +75,7 @@ public sealed class HelloTests
     }
 
     [Fact]
-    public void WhoANodeIsComesBeforeWhatItSpeaks()
+    public void Who_a_node_is_comes_before_what_it_speaks()
     {
         var stranger = Of(2, new(8, 9)) with { ClusterId = "another" };
         Assert.Contains("belongs to cluster", stranger.Refusal(Of(1)), StringComparison.Ordinal);
@@ -87,7 +87,7 @@ public sealed class HelloTests
     [InlineData(true, false, false)]
     [InlineData(false, true, false)]
     [InlineData(true, true, true)]
-    public void TwoThatKnewEachOtherByOtherDirectoriesAreOfDifferentClusters(
+    public void Two_that_knew_each_other_by_other_directories_are_of_different_clusters(
         bool iKnewAnother, bool theyKnewAnother, bool refused)
     {
         var (a, b) = (Guid.NewGuid(), Guid.NewGuid());
@@ -107,14 +107,14 @@ public sealed class HelloTests
     }
 
     [Fact]
-    public void AVersionTextGoesIntoLogsAndIsCleaned()
+    public void A_version_text_goes_into_logs_and_is_cleaned()
     {
         var hello = Of(2) with { Version = "1.0\nFATAL: " + new string('x', 100) };
         Assert.Equal("1.0?FATAL:?" + new string('x', 21), Copy(hello).Version);
     }
 
     [Fact]
-    public void TheNewestVersionThatAllReadIsWritten()
+    public void The_newest_version_that_all_read_is_written()
     {
         var versions = new MemberVersions(new NodeVersions(new(1, 1), new(2, 4)), held: 2);
         Assert.Equal(4, versions.Written); // alone
@@ -135,7 +135,7 @@ public sealed class HelloTests
     }
 
     [Fact]
-    public void WhatIsHeldNeverGoesBack()
+    public void What_is_held_never_goes_back()
     {
         var versions = new MemberVersions(new NodeVersions(new(1, 1), new(2, 4)), held: 0);
         Assert.Equal(2, versions.Held);
@@ -147,7 +147,7 @@ public sealed class HelloTests
     [Theory]
     [InlineData("node 1 and node 2 created separate clusters")]
     [InlineData("node 1 and node 2 were founded as separate clusters")] // pgraft 1.0
-    public void ARefusalOfAnotherClusterIsKnownByItsWords(string refusal) =>
+    public void A_refusal_of_another_cluster_is_known_by_its_words(string refusal) =>
         Assert.True(Invitation.IsForFounding(refusal));
 
     private static Hello Of(int nodeId, VersionRange? protocol = null, VersionRange? data = null) =>

@@ -16,7 +16,7 @@ public sealed class LivenessGuardTests
     private const int HandingOver = 131;
 
     [Fact]
-    public async Task TheSecondOfTwoVotersCanBeRemovedUnderLoad()
+    public async Task The_second_of_two_voters_can_be_removed_under_load()
     {
         await using var cluster = new TestCluster();
         var (one, two) = await TwoVotersAsync(cluster);
@@ -35,7 +35,7 @@ public sealed class LivenessGuardTests
 
     // At once, when nobody has missed the one that is down yet.
     [Fact]
-    public async Task ARemovalThatWouldLeaveNoMajorityIsRefused()
+    public async Task A_removal_that_would_leave_no_majority_is_refused()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -55,7 +55,7 @@ public sealed class LivenessGuardTests
 
     // Whoever takes over would refuse it, and leadership have moved for nothing.
     [Fact]
-    public async Task ALeaderDoesNotStepAsideForARemovalThatWouldLeaveNoMajority()
+    public async Task A_leader_does_not_step_aside_for_a_removal_that_would_leave_no_majority()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -75,7 +75,7 @@ public sealed class LivenessGuardTests
 
     // The candidate is a member by an entry that this voter does not have yet.
     [Fact]
-    public async Task ACandidateThatTheVoterDoesNotKnowYetGetsItsVote()
+    public async Task A_candidate_that_the_voter_does_not_know_yet_gets_its_vote()
     {
         using var two = new AbsentMember(2);
         await using var cluster = new TestCluster();
@@ -99,7 +99,7 @@ public sealed class LivenessGuardTests
     }
 
     [Fact]
-    public async Task LeadershipGivenUpByACallThatIsCancelledIsTakenByAnother()
+    public async Task Leadership_given_up_by_a_call_that_is_cancelled_is_taken_by_another()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var leader = await cluster.LeaderAsync();
@@ -125,7 +125,7 @@ public sealed class LivenessGuardTests
     // Elected with an entry that never left, then overtaken by a leader with a shorter log: the
     // engine's wait for that entry to be applied must not hide the next election.
     [Fact]
-    public async Task ALeaderWhoseFirstEntryWasReplacedLeadsAgainLater()
+    public async Task A_leader_whose_first_entry_was_replaced_leads_again_later()
     {
         var peer = new ScriptedPeer();
         await using var fake = await FakePeer.StartAsync(peer.Answer);
@@ -160,7 +160,7 @@ public sealed class LivenessGuardTests
 
     // One follower catches up slowly while the other misses a round: the rounds must go on.
     [Fact]
-    public async Task ASlowCatchUpDoesNotHoldUpTheOthers()
+    public async Task A_slow_catch_up_does_not_hold_up_the_others()
     {
         await using var network = new FaultyNetwork();
         var runtime = TestCluster.DefaultRuntime with

@@ -186,7 +186,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
     /// <summary>The term whose leader lets this node stand.</summary>
     public long ConsentTerm { get; set; }
 
-    public bool MayStandEarly(long term) => term != 0 && term == ConsentTerm;
+    public bool HasLeaderConsent(long term) => term != 0 && term == ConsentTerm;
 
     /// <summary>Whether members take long appends in parts.</summary>
     public bool HasParts { get; init; }

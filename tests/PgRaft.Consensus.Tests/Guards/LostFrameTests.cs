@@ -16,7 +16,7 @@ public sealed class LostFrameTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task AMemberThatMissesFramesHoldsNobodyUpAndCatchesUp(bool answersToo)
+    public async Task A_member_that_misses_frames_holds_nobody_up_and_catches_up(bool answersToo)
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(

@@ -11,7 +11,7 @@ public sealed class MeasurementTests
     private readonly StillClock _clock = new();
 
     [Fact]
-    public void NothingIsMeasuredBeforeTheFirstAnswer()
+    public void Nothing_is_measured_before_the_first_answer()
     {
         var trip = new RoundTrip(_clock);
         Assert.Null(trip.SmoothedMs);
@@ -19,7 +19,7 @@ public sealed class MeasurementTests
     }
 
     [Fact]
-    public void TheSmoothedRoundTripFollowsAndTheLeastDoesNot()
+    public void The_smoothed_round_trip_follows_and_the_least_does_not()
     {
         var trip = new RoundTrip(_clock);
         Answer(trip, 8);
@@ -37,7 +37,7 @@ public sealed class MeasurementTests
     }
 
     [Fact]
-    public void TheLeastRoundTripIsForgottenAfterTwoWindows()
+    public void The_least_round_trip_is_forgotten_after_two_windows()
     {
         var trip = new RoundTrip(_clock);
         Answer(trip, 1);
@@ -54,7 +54,7 @@ public sealed class MeasurementTests
     }
 
     [Fact]
-    public void AFigureOlderThanAMinuteIsNotGiven()
+    public void A_figure_older_than_a_minute_is_not_given()
     {
         var trip = new RoundTrip(_clock);
         Answer(trip, 5);
@@ -66,7 +66,7 @@ public sealed class MeasurementTests
     }
 
     [Fact]
-    public void TheMeanOfSyncsForgetsOldOnes()
+    public void The_mean_of_syncs_forgets_old_ones()
     {
         var times = new SyncTimes();
         Assert.Null(times.MeanMs);

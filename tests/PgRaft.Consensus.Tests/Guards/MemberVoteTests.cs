@@ -13,7 +13,7 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class MemberVoteTests
 {
     [Fact]
-    public async Task AFrozenPeerCostsAVoteAQuarterOfTheElectionTimeout()
+    public async Task A_frozen_peer_costs_a_vote_a_quarter_of_the_election_timeout()
     {
         await using var peer = await FakePeer.StartAsync(FakePeer.Silent);
         await using var fixture = new LogFixture { ElectionTimeoutMs = 4000 };
@@ -36,7 +36,7 @@ public sealed class MemberVoteTests
 
     // Of three; each asked once in an election. The next is not decided by the one before.
     [Fact]
-    public async Task WhoIsSilentIsNotWaitedForWhenAMajorityHasGranted()
+    public async Task Who_is_silent_is_not_waited_for_when_a_majority_has_granted()
     {
         await using var silent = await FakePeer.StartAsync(FakePeer.Silent);
         var script = new ScriptedPeer { Votes = true };
@@ -68,7 +68,7 @@ public sealed class MemberVoteTests
     }
 
     [Fact]
-    public async Task AFrozenMemberDoesNotDelayAnElection()
+    public async Task A_frozen_member_does_not_delay_an_election()
     {
         await using var frozen = await FakePeer.StartAsync(FakePeer.Silent);
         await using var cluster = new TestCluster();
@@ -89,7 +89,7 @@ public sealed class MemberVoteTests
     }
 
     [Fact]
-    public async Task ARefusedPreVoteTeachesTheTerm()
+    public async Task A_refused_pre_vote_teaches_the_term()
     {
         await using var peer = await FakePeer.StartAsync((_, answer, _) =>
         {
@@ -104,7 +104,7 @@ public sealed class MemberVoteTests
     }
 
     [Fact]
-    public async Task ANodeThatMayNotCampaignStopsItsOwnElection()
+    public async Task A_node_that_may_not_campaign_stops_its_own_election()
     {
         using var local = new LocalMember(new MemberAddress(1, "127.0.0.1", 1), () => false);
         var preVote = await local.PreVoteAsync(1, 0, 0, TestCluster.Limit);
@@ -114,7 +114,7 @@ public sealed class MemberVoteTests
     }
 
     [Fact]
-    public async Task AnAnswerThatMakesNoSenseIsAnUnavailableMember()
+    public async Task An_answer_that_makes_no_sense_is_an_unavailable_member()
     {
         await using var peer = await FakePeer.StartAsync((_, answer, _) =>
         {

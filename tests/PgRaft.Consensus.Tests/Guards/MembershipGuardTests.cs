@@ -16,7 +16,7 @@ public sealed class MembershipGuardTests
     // With a failure detector the engine would take its membership lock for the one that is
     // missing, and never give it back.
     [Fact]
-    public async Task AMemberThatIsMissedForLongCanBeRemoved()
+    public async Task A_member_that_is_missed_for_long_can_be_removed()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -60,7 +60,7 @@ public sealed class MembershipGuardTests
 
     // The next leader may have another configuration.
     [Fact]
-    public async Task WhatIsNotCommittedIsNoAnswer()
+    public async Task What_is_not_committed_is_no_answer()
     {
         var peer = new ScriptedPeer
         {
@@ -93,7 +93,8 @@ public sealed class MembershipGuardTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task ALeaderThatHasLostItsMajorityDoesNotSayWhoIsAMember(bool isMember)
+    public async Task A_leader_that_has_lost_its_majority_does_not_say_who_is_a_member(
+        bool isMember)
     {
         var peer = new ScriptedPeer { Votes = true, Appends = true };
         await using var fake = await FakePeer.StartAsync(peer.Answer);
@@ -110,7 +111,7 @@ public sealed class MembershipGuardTests
 
     // Its vote waits behind the change that makes it a member.
     [Fact]
-    public async Task ACandidateThatHasBecomeAMemberMeanwhileIsNoGuest()
+    public async Task A_candidate_that_has_become_a_member_meanwhile_is_no_guest()
     {
         using var two = new AbsentMember(2);
         using var three = new AbsentMember(3);

@@ -14,7 +14,7 @@ public sealed class NameGuardTests
     private static readonly TimeSpan Brief = TimeSpan.FromMilliseconds(50);
 
     [Fact]
-    public async Task CallsThatRunOutOfTimeShareOneLookup()
+    public async Task Calls_that_run_out_of_time_share_one_lookup()
     {
         using var answers = new ManualResetEventSlim();
         int lookups = 0;
@@ -55,7 +55,7 @@ public sealed class NameGuardTests
 
     // As votes do, which have little time each, and between which a lookup ends.
     [Fact]
-    public async Task ANameThatTakesLongerThanAnyCallIsReachedInTheEnd()
+    public async Task A_name_that_takes_longer_than_any_call_is_reached_in_the_end()
     {
         using var never = new ManualResetEventSlim();
         int begun = 0;
@@ -97,7 +97,7 @@ public sealed class NameGuardTests
 
     // A name may mean something else by then.
     [Fact]
-    public async Task ANameIsLookedUpAgainOnceItHasBeenFound()
+    public async Task A_name_is_looked_up_again_once_it_has_been_found()
     {
         int lookups = 0;
         var lookup = new HostLookup(Name, _ => [IPAddress.Parse($"127.0.0.{++lookups}")]);
@@ -112,7 +112,7 @@ public sealed class NameGuardTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task ANameIsKnownWhenTheNameServerHasFailed(bool answers)
+    public async Task A_name_is_known_when_the_name_server_has_failed(bool answers)
     {
         using var never = new ManualResetEventSlim();
         int lookups = 0;
@@ -135,7 +135,8 @@ public sealed class NameGuardTests
     [Theory]
     [InlineData("127.0.1.1", true)]
     [InlineData("0.0.0.0", false)]
-    public async Task ANameThatOnlyThisMachineReachesIsWarnedOf(string address, bool isWarnedOf)
+    public async Task A_name_that_only_this_machine_reaches_is_warned_of(
+        string address, bool isWarnedOf)
     {
         await using var cluster = new TestCluster();
         await using var listener = new PeerListener(
@@ -151,7 +152,7 @@ public sealed class NameGuardTests
     }
 
     [Fact]
-    public async Task AnAddressIsNotLookedUp()
+    public async Task An_address_is_not_looked_up()
     {
         var lookup = new HostLookup(
             "127.0.0.9", _ => throw new InvalidOperationException("looked up"));

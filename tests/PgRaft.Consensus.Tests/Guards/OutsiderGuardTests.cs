@@ -18,7 +18,7 @@ public sealed class OutsiderGuardTests
 
     // A leader of an old configuration still takes it for a voter.
     [Fact]
-    public async Task AnEmptiedMemberTakesNoEntriesAndGivesNoVote()
+    public async Task An_emptied_member_takes_no_entries_and_gives_no_vote()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -37,7 +37,7 @@ public sealed class OutsiderGuardTests
 
     // Each has some seconds to say who he is; a member needs none of them.
     [Fact]
-    public async Task SilentStrangersKeepNoMemberOut()
+    public async Task Silent_strangers_keep_no_member_out()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         var strangers = new List<Socket>();
@@ -63,7 +63,7 @@ public sealed class OutsiderGuardTests
 
     // In the log's beginning it is a member: of an earlier life, of which it remembers nothing.
     [Fact]
-    public async Task AJoinerThatIsBehindGivesNoVoteByAnOldConfiguration()
+    public async Task A_joiner_that_is_behind_gives_no_vote_by_an_old_configuration()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         var self = cluster[1].Address;
@@ -81,7 +81,7 @@ public sealed class OutsiderGuardTests
 
     // The entry that makes it a member may be on the candidate alone.
     [Fact]
-    public async Task AJoinerThatHasEverythingVotesThoughItKnowsNoConfigurationYet()
+    public async Task A_joiner_that_has_everything_votes_though_it_knows_no_configuration_yet()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -96,7 +96,7 @@ public sealed class OutsiderGuardTests
     }
 
     [Fact]
-    public async Task AConfigurationAfterTheInvitationMakesAVoter()
+    public async Task A_configuration_after_the_invitation_makes_a_voter()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         var self = cluster[1].Address;
@@ -109,7 +109,7 @@ public sealed class OutsiderGuardTests
     }
 
     [Fact]
-    public async Task ARemovalThatIsNewsIsBelievedAndKept()
+    public async Task A_removal_that_is_news_is_believed_and_kept()
     {
         await using var cluster = await MemberAtIndexTwoAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -141,7 +141,7 @@ public sealed class OutsiderGuardTests
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task ARemovalFromBeforeItWasAddedIsNotBelieved(long index)
+    public async Task A_removal_from_before_it_was_added_is_not_believed(long index)
     {
         await using var cluster = await MemberAtIndexTwoAsync();
         await using var late = FakePeer.Call(cluster[1].Address, 3);
@@ -154,7 +154,7 @@ public sealed class OutsiderGuardTests
 
     // It is sent only once it is committed.
     [Fact]
-    public async Task ARemovalInTheLogIsTakenAndKept()
+    public async Task A_removal_in_the_log_is_taken_and_kept()
     {
         await using var cluster = await MemberAtIndexTwoAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -168,7 +168,7 @@ public sealed class OutsiderGuardTests
     }
 
     [Fact]
-    public async Task AnInvitationThatWasHeldUpDoesNotUndoARemoval()
+    public async Task An_invitation_that_was_held_up_does_not_undo_a_removal()
     {
         await using var cluster = await MemberAtIndexTwoAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -181,7 +181,7 @@ public sealed class OutsiderGuardTests
 
     // By the configuration of its founding it is the only voter there is.
     [Fact]
-    public async Task AFounderThatWasRemovedDoesNotLeadAgain()
+    public async Task A_founder_that_was_removed_does_not_lead_again()
     {
         await using var cluster = new TestCluster();
         var node = cluster.Add(1);
@@ -203,7 +203,7 @@ public sealed class OutsiderGuardTests
     }
 
     [Fact]
-    public async Task ARemovedNodeDoesNotGoOnAlone()
+    public async Task A_removed_node_does_not_go_on_alone()
     {
         await using var cluster = await MemberAtIndexTwoAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -222,7 +222,7 @@ public sealed class OutsiderGuardTests
 
     // An invitation that came to nothing is of another cluster.
     [Fact]
-    public async Task ANodeThatWasInvitedCanFoundACluster()
+    public async Task A_node_that_was_invited_can_found_a_cluster()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using (var leader = FakePeer.Call(cluster[1].Address, 2))
@@ -239,7 +239,7 @@ public sealed class OutsiderGuardTests
     }
 
     [Fact]
-    public async Task ADamagedNoticeIsRefusedByName()
+    public async Task A_damaged_notice_is_refused_by_name()
     {
         await using var cluster = await MemberAtIndexTwoAsync();
         await cluster[1].StopAsync();
@@ -255,7 +255,7 @@ public sealed class OutsiderGuardTests
     }
 
     [Fact]
-    public async Task ARefusedPreVoteTeachesARemoval()
+    public async Task A_refused_pre_vote_teaches_a_removal()
     {
         await using var peer = await FakePeer.StartAsync((_, answer, _) =>
         {

@@ -20,7 +20,7 @@ public sealed class PeerConnectionTests
     private const int ManyBytes = 64 * 1024 * 1024;
 
     [Fact]
-    public async Task ACallThatBreaksWhileItIsSentLeavesNoFailedTaskBehind()
+    public async Task A_call_that_breaks_while_it_is_sent_leaves_no_failed_task_behind()
     {
         int left = 0;
         void Count(object? sender, UnobservedTaskExceptionEventArgs args)

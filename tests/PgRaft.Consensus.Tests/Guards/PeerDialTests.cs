@@ -17,7 +17,7 @@ public sealed class PeerDialTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(15);
 
     [Fact]
-    public async Task AMemberAsFarAwayAsTheElectionTimeoutAllowsIsReached()
+    public async Task A_member_as_far_away_as_the_election_timeout_allows_is_reached()
     {
         await using var fake = await AnsweringAsync();
         using var listener = new TcpListener(IPAddress.Loopback, 0);
@@ -34,7 +34,7 @@ public sealed class PeerDialTests
     }
 
     [Fact]
-    public async Task AnAddressThatSwallowsPacketsDoesNotHideTheNext()
+    public async Task An_address_that_swallows_packets_does_not_hide_the_next()
     {
         await using var fake = await AnsweringAsync();
         var silent = IPAddress.Parse("127.0.0.2");

@@ -17,7 +17,7 @@ public sealed class PeerReconnectTests
     private static readonly TimeSpan NobodyCalls = TimeSpan.FromSeconds(2.5);
 
     [Fact]
-    public async Task AMemberThatIsBackIsFoundWithoutACall()
+    public async Task A_member_that_is_back_is_found_without_a_call()
     {
         await using var cluster = new TestCluster();
         var fake = await FakePeer.StartAsync(Answer);
@@ -33,18 +33,18 @@ public sealed class PeerReconnectTests
     }
 
     [Fact]
-    public async Task AMemberThatNobodyCalledIsLeftAlone()
+    public async Task A_member_that_nobody_called_is_left_alone()
     {
         await using var fake = await FakePeer.StartAsync(Answer);
         await using var peer = fake.Dial();
 
-        await peer.Consensus.MendAsync(TestCluster.Limit);
+        await peer.Consensus.ReconnectAsync(TestCluster.Limit);
 
         Assert.Equal(0, peer.Consensus.PeerElectionTimeoutMs);
     }
 
     [Fact]
-    public async Task ANodeThatHasEndedDialsNobody()
+    public async Task A_node_that_has_ended_dials_nobody()
     {
         await using var cluster = new TestCluster();
         var node = cluster.Add(1);

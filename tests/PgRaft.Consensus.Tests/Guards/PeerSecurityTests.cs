@@ -36,23 +36,23 @@ public sealed class PeerSecurityTests : IDisposable
     }
 
     [Fact]
-    public async Task WhoKnowsTheSecretIsServed() =>
+    public async Task Who_knows_the_secret_is_served() =>
         await IsServedAsync(WithSecret(Secret), WithSecret($"{Secret}\n"));
 
     [Theory]
     [InlineData("another secret of 26 bytes", "it has another cluster secret")]
     [InlineData(null, "is pgraft.auth_enabled on there?")]
-    public async Task AMemberDoesNotSpeakToWhoDoesNotProveTheSecret(
+    public async Task A_member_does_not_speak_to_who_does_not_prove_the_secret(
         string? theirs, string reason) => await IsRefusedAsync(
         WithSecret(Secret), theirs is null ? null : WithSecret(theirs), reason);
 
     [Fact]
-    public async Task WhoOffersNoProofIsRefusedAndToldWhy() =>
+    public async Task Who_offers_no_proof_is_refused_and_told_why() =>
         await IsRefusedAsync(null, WithSecret(Secret), "is pgraft.auth_enabled on here?");
 
     // Whoever has no secret of his own has only what the member says to send back.
     [Fact]
-    public async Task WhatAMemberHasSaidItselfIsNoProof()
+    public async Task What_a_member_has_said_itself_is_no_proof()
     {
         bool isServed = false;
         await using var peer = await FakePeer.StartAsync(
@@ -80,7 +80,7 @@ public sealed class PeerSecurityTests : IDisposable
 
     // Who has got the address of a dead member passes the challenge on to a live one.
     [Fact]
-    public async Task AProofIsOfTheNodeThatWasCalled()
+    public async Task A_proof_is_of_the_node_that_was_called()
     {
         await using var live = await FakePeer.StartAsync(Echo, 3, security: WithSecret(Secret));
         await using var dead = new Peer(
@@ -99,7 +99,7 @@ public sealed class PeerSecurityTests : IDisposable
     [InlineData("")]
     [InlineData("15 bytes, short")]
     [InlineData("15 bytes, short                        \n")]
-    public void ASecretThatCouldBeGuessedIsRefused(string secret)
+    public void A_secret_that_could_be_guessed_is_refused(string secret)
     {
         var error = Assert.Throws<PgraftException>(() => WithSecret(secret));
         Assert.Equal(StatusCode.BadArgument, error.Code);
@@ -107,11 +107,11 @@ public sealed class PeerSecurityTests : IDisposable
     }
 
     [Fact]
-    public async Task MembersWithCertificatesOfOneAuthorityAreServed() =>
+    public async Task Members_with_certificates_of_one_authority_are_served() =>
         await IsServedAsync(WithTls("one"), WithTls("two"));
 
     [Fact]
-    public async Task AStrangersCertificateIsRefusedAtEitherEnd()
+    public async Task A_strangers_certificate_is_refused_at_either_end()
     {
         using var others = new Certificates(_directory.Path, "another authority");
         var (certificate, key) = others.Issue("stranger");
@@ -122,23 +122,23 @@ public sealed class PeerSecurityTests : IDisposable
     }
 
     [Fact]
-    public async Task ACertificateForAnotherAddressIsRefused() =>
+    public async Task A_certificate_for_another_address_is_refused() =>
         await IsRefusedAsync(
             WithTls("caller"), WithTls("elsewhere", address: "127.0.0.2"), "TLS: ");
 
     [Fact]
-    public async Task ACertificateThatIsOverIsRefused() =>
+    public async Task A_certificate_that_is_over_is_refused() =>
         await IsRefusedAsync(WithTls("caller"), WithTls("old", expired: true), "TLS: ");
 
     [Fact]
-    public async Task TlsAtOneEndOnlyIsRefused()
+    public async Task Tls_at_one_end_only_is_refused()
     {
         await IsRefusedAsync(WithTls("caller"), null, "Is pgraft.tls_enabled on at both ends?");
         await IsRefusedAsync(null, WithTls("called"), "see its log for the reason");
     }
 
     [Fact]
-    public async Task ANewCertificateIsShownToWhoConnectsAfterAReload()
+    public async Task A_new_certificate_is_shown_to_who_connects_after_a_reload()
     {
         var called = WithTls("called", address: "127.0.0.2");
         await IsRefusedAsync(WithTls("caller"), called, "TLS: ");
@@ -157,7 +157,7 @@ public sealed class PeerSecurityTests : IDisposable
     }
 
     [Fact]
-    public async Task AClusterWithBothElectsReplicatesAndGrows()
+    public async Task A_cluster_with_both_elects_replicates_and_grows()
     {
         File.WriteAllText(_directory["secret"], Secret);
         _certificates.Issue("member");

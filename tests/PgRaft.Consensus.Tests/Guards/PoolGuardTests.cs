@@ -10,7 +10,7 @@ public sealed class PoolGuardTests
     private const int ValueChars = 1024 * 1024;
 
     [Fact]
-    public async Task NothingIsWrittenToADiskByAThreadOfThePool()
+    public async Task Nothing_is_written_to_a_disk_by_a_thread_of_the_pool()
     {
         var disk = new WatchedIo();
         await using var cluster = new TestCluster();
@@ -50,7 +50,7 @@ public sealed class PoolGuardTests
 
     // Heartbeats to the others go on whatever one that comes back lacks.
     [Fact]
-    public async Task WhatAMemberLacksIsNotReadFromADiskByAThreadOfThePool()
+    public async Task What_a_member_lacks_is_not_read_from_a_disk_by_a_thread_of_the_pool()
     {
         var disk = new WatchedIo();
         await using var cluster = new TestCluster();
@@ -69,7 +69,7 @@ public sealed class PoolGuardTests
     }
 
     [Fact]
-    public async Task WhatIsAppliedAfterAStartIsNotReadFromADiskByAThreadOfThePool()
+    public async Task The_pool_does_not_read_what_is_applied_after_a_start()
     {
         var disk = new WatchedIo();
         await using var cluster = new TestCluster();
@@ -86,7 +86,7 @@ public sealed class PoolGuardTests
     }
 
     [Fact]
-    public async Task AnEntryThatIsAskedForIsNotReadFromADiskByAThreadOfThePool()
+    public async Task An_entry_that_is_asked_for_is_not_read_from_a_disk_by_a_thread_of_the_pool()
     {
         var disk = new WatchedIo();
         await using var cluster = new TestCluster();

@@ -18,14 +18,14 @@ public sealed class PresenceTests
     }
 
     [Fact]
-    public void WhoWasNeverHeardNorAskedIsNotKnownAndNoTimeIsInvented()
+    public void Who_was_never_heard_nor_asked_is_not_known_and_no_time_is_invented()
     {
         Assert.Equal(new Liveness(null, null), _presence.Now);
         Assert.Equal(0, _presence.HeardAt);
     }
 
     [Fact]
-    public void WhoIsHeardAgainAndAgainIsAliveSinceTheFirstTime()
+    public void Who_is_heard_again_and_again_is_alive_since_the_first_time()
     {
         for (int i = 0; i < 10; i++)
         {
@@ -38,7 +38,7 @@ public sealed class PresenceTests
     }
 
     [Fact]
-    public void SilenceWithoutAQuestionIsUnknownSinceTheLastSignOfLifeIsTooOld()
+    public void Silence_without_a_question_is_unknown_since_the_last_sign_of_life_is_too_old()
     {
         _presence.Heard();
         _clock.Pass(1999);
@@ -50,7 +50,7 @@ public sealed class PresenceTests
     }
 
     [Fact]
-    public void WhoIsAskedInVainIsNotAliveSinceTheLastSignOfLifeIsTooOld()
+    public void Who_is_asked_in_vain_is_not_alive_since_the_last_sign_of_life_is_too_old()
     {
         _presence.Heard();
         for (int i = 0; i < 7; i++)
@@ -67,7 +67,7 @@ public sealed class PresenceTests
 
     // One event, and both of its consequences with nobody there to note them.
     [Fact]
-    public void AFailureCountsForAWhile()
+    public void A_failure_counts_for_a_while()
     {
         _presence.Heard();
         _clock.Pass(1000);
@@ -80,7 +80,7 @@ public sealed class PresenceTests
     }
 
     [Fact]
-    public void WhoWasNeverHeardIsNotAliveSinceItWasFirstAskedInVain()
+    public void Who_was_never_heard_is_not_alive_since_it_was_first_asked_in_vain()
     {
         _clock.Pass(10);
         _presence.Failed();
@@ -96,7 +96,7 @@ public sealed class PresenceTests
     }
 
     [Fact]
-    public void WhoIsPutAsideBetweenTheClocksLooksAgain()
+    public void Who_is_put_aside_between_the_clocks_looks_again()
     {
         _clock.PassAfterWall(50);
         var moment = Moment.Of(_clock);

@@ -17,7 +17,7 @@ public sealed class PromiseGuardTests
     // The leader that it acknowledged may count on the longer promise, and be cut off; the third
     // has not heard of that leader for long, and would vote for anybody.
     [Fact]
-    public async Task AVoterThatIsRestartedWithAShorterTimeoutDoesNotStandSooner()
+    public async Task A_voter_that_is_restarted_with_a_shorter_timeout_does_not_stand_sooner()
     {
         var asked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using var third = await FakePeer.StartAsync(
@@ -60,7 +60,7 @@ public sealed class PromiseGuardTests
     }
 
     [Fact]
-    public async Task AMoveDoesNotMakeTheLeaseLonger()
+    public async Task A_move_does_not_make_the_lease_longer()
     {
         const int shorterMs = 300;
         await using var taking = await TakingPeer.FollowAsync();
@@ -87,7 +87,7 @@ public sealed class PromiseGuardTests
     // Hazard 48: the term goes on between the look at the vote and its storing, so that the vote is
     // stored in another term than the one it was asked for in.
     [Fact]
-    public async Task AVoteCountsInTheTermThatItIsStoredIn()
+    public async Task A_vote_counts_in_the_term_that_it_is_stored_in()
     {
         await using var cluster = new TestCluster { ElectionTimeout = 5000 };
         var node = cluster.AddAmongAbsent(1);

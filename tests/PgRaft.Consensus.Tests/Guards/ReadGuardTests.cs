@@ -18,7 +18,7 @@ public sealed class ReadGuardTests
     // One peer takes a snapshot, a piece a round, the other is silent: the engine's rounds end with
     // a majority that was touched. Once the pieces stop, nobody acknowledges anything any more.
     [Fact]
-    public async Task AReadIsConfirmedByWhatWasSentAfterItWasAskedFor()
+    public async Task A_read_waits_for_answers_to_what_was_sent_after_it()
     {
         var pieces = new SemaphoreSlim(0);
         var silent = new SilentPeer(pieces);

@@ -16,7 +16,7 @@ public sealed class RemainingMajorityTests
 {
     // It has no room for the leader's snapshot, say: it answers, and cannot commit anything.
     [Fact]
-    public async Task WhoTakesHeartbeatsOnlyDoesNotCountAsOneThatRemains()
+    public async Task Who_takes_heartbeats_only_does_not_count_as_one_that_remains()
     {
         var complete = new ScriptedPeer { Votes = true, Appends = true };
         var behind = new ScriptedPeer { Votes = true, IsEmpty = true };
@@ -41,7 +41,7 @@ public sealed class RemainingMajorityTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task ARemovalThatWaitsForTheOthersEndsWithItsCaller(bool ofItself)
+    public async Task A_removal_that_waits_for_the_others_ends_with_its_caller(bool ofItself)
     {
         await using var network = new FaultyNetwork();
         await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
@@ -71,7 +71,7 @@ public sealed class RemainingMajorityTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task ARemovalThatWaitsForTheOthersEndsWithTheLeadership(bool ofItself)
+    public async Task A_removal_that_waits_for_the_others_ends_with_the_leadership(bool ofItself)
     {
         await using var network = new FaultyNetwork();
         await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
@@ -88,7 +88,7 @@ public sealed class RemainingMajorityTests
 
     // Nothing has left this node that could still be done.
     [Fact]
-    public async Task AMoveThatIsCancelledBeforeItIsSentIsNotDone()
+    public async Task A_move_that_is_cancelled_before_it_is_sent_is_not_done()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
@@ -114,7 +114,7 @@ public sealed class RemainingMajorityTests
     // The leader would have an entry that it cannot send, and the other a log that is too short for
     // the leader's vote.
     [Fact]
-    public async Task AMemberThatIsNeededIsNotExpectedWhereNobodyAnswers()
+    public async Task A_member_that_is_needed_is_not_expected_where_nobody_answers()
     {
         await using var cluster = await TestCluster.FoundAsync(2);
         var (leader, followers) = await cluster.RolesAsync();
@@ -129,7 +129,7 @@ public sealed class RemainingMajorityTests
     }
 
     [Fact]
-    public async Task OfFourWithOneDownNoneIsExpectedWhereNobodyAnswers()
+    public async Task Of_four_with_one_down_none_is_expected_where_nobody_answers()
     {
         await using var cluster = await TestCluster.FoundAsync(4);
         var (leader, followers) = await cluster.RolesAsync();

@@ -16,7 +16,7 @@ public sealed class RequestGuardTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
     [Fact]
-    public async Task PeersOfAnotherClusterAreRefused()
+    public async Task Peers_of_another_cluster_are_refused()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var channel = FakePeer.Call(cluster[1].Address, 2, clusterId: "another");
@@ -25,7 +25,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task PeersOfAnotherFoundingAreRefused()
+    public async Task Peers_of_another_founding_are_refused()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await using var channel = FakePeer.Call(cluster[1].Address, 2, incarnation: 77);
@@ -34,7 +34,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task ADuplicateNodeIdIsRefused()
+    public async Task A_duplicate_node_id_is_refused()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var channel = FakePeer.Call(cluster[1].Address, 1);
@@ -43,7 +43,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task AStrangerGetsNoVoteAndDoesNotRaiseTheTerm()
+    public async Task A_stranger_gets_no_vote_and_does_not_raise_the_term()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (_, followers) = await cluster.RolesAsync();
@@ -64,7 +64,7 @@ public sealed class RequestGuardTests
     [InlineData(MessageType.SnapshotEnd)]
     [InlineData(MessageType.ReadIndex)]
     [InlineData(MessageType.Forward)]
-    public async Task WhoBelongsToNoFoundingIsRefused(object type)
+    public async Task Who_belongs_to_no_founding_is_refused(object type)
     {
         await using var founded = await TestCluster.FoundAsync(1);
         await RefusedWithoutFoundingAsync(founded[1], (MessageType)type);
@@ -75,7 +75,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task WhoConnectedBeforeTheFoundingIsRefusedAfterIt()
+    public async Task Who_connected_before_the_founding_is_refused_after_it()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var channel = FakePeer.Call(cluster[1].Address, 2);
@@ -92,7 +92,7 @@ public sealed class RequestGuardTests
     [InlineData(255, new byte[0])]
     [InlineData((byte)EntryKind.Configuration, new byte[0])]
     [InlineData((byte)EntryKind.Configuration, new byte[] { 9, 9, 9 })]
-    public async Task AnEntryThatCouldNotBeReadBackIsRefused(byte kind, byte[] payload)
+    public async Task An_entry_that_could_not_be_read_back_is_refused(byte kind, byte[] payload)
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -109,7 +109,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task AVoterKeepsFaithWithItsLeader()
+    public async Task A_voter_keeps_faith_with_its_leader()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: 1000);
         var (_, followers) = await cluster.RolesAsync();
@@ -121,7 +121,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task ARestartedVoterRefusesItsVoteAtFirst()
+    public async Task A_restarted_voter_refuses_its_vote_at_first()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: 2000);
         var (_, followers) = await cluster.RolesAsync();
@@ -144,7 +144,7 @@ public sealed class RequestGuardTests
 
     // Hazard 8: the leader that it acknowledged may count on the longer promise, and be cut off.
     [Fact]
-    public async Task AVoterThatIsRestartedWithAShorterTimeoutKeepsItsLongerPromise()
+    public async Task A_voter_that_is_restarted_with_a_shorter_timeout_keeps_its_longer_promise()
     {
         await using var cluster = new TestCluster();
         var node = cluster.AddAmongAbsent(1);
@@ -178,7 +178,7 @@ public sealed class RequestGuardTests
 
     // Hazard 30: brought up to date, but without the entry that makes it a member.
     [Fact]
-    public async Task AJoinerWithoutAConfigurationVotesForWhoeverHasMore()
+    public async Task A_joiner_without_a_configuration_votes_for_whoever_has_more()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -199,7 +199,7 @@ public sealed class RequestGuardTests
 
     // It may have given a vote of this term before it lost its memory.
     [Fact]
-    public async Task ABlankNodeGivesNoVote()
+    public async Task A_blank_node_gives_no_vote()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var candidate = FakePeer.Call(cluster[1].Address, 2);
@@ -212,7 +212,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task AVoterVotesOnceTheLowerTimeoutHasPassed()
+    public async Task A_voter_votes_once_the_lower_timeout_has_passed()
     {
         // Two founders that do not exist: the node hears one of them as leader, then no more. Its
         // own randomised timeout is anywhere up to twice the lower one; the vote must not be.
@@ -242,7 +242,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task ACandidateWithTheConsentOfTheLeaderGetsItsVoteAtOnceForThatElectionAlone()
+    public async Task The_leaders_consent_gets_a_vote_at_once_for_one_election_only()
     {
         await using var cluster = new TestCluster { ElectionTimeout = 5000 };
         var self = cluster.AddAmongAbsent(1).Address;
@@ -265,7 +265,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task WhoHoldsTheLeaseLetsNobodyThrough()
+    public async Task Who_holds_the_lease_lets_nobody_through()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -278,7 +278,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task ASecondLeaderOfOneTermIsRefused()
+    public async Task A_second_leader_of_one_term_is_refused()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var first = FakePeer.Call(cluster[1].Address, 2);
@@ -292,7 +292,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task AConfigurationTakesEffectWhenAppendedAndGoesWhenTruncated()
+    public async Task A_configuration_takes_effect_when_appended_and_goes_when_truncated()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         var self = cluster[1].Address;
@@ -309,7 +309,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task ARefusalNamesTheLastPossibleMatch()
+    public async Task A_refusal_names_the_last_possible_match()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -328,7 +328,7 @@ public sealed class RequestGuardTests
     [InlineData(1, 1)]
     [InlineData(1, 0)]
     [InlineData(2, 1)]
-    public async Task NothingIsCommittedBeyondWhatARequestCovers(int covered, int records)
+    public async Task Nothing_is_committed_beyond_what_a_request_covers(int covered, int records)
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);
@@ -346,7 +346,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task AFormerMemberIsNotServed()
+    public async Task A_former_member_is_not_served()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await using var channel = cluster[1].CallAs(9);
@@ -359,7 +359,7 @@ public sealed class RequestGuardTests
     }
 
     [Fact]
-    public async Task ASnapshotAlreadyThereIsAcknowledged()
+    public async Task A_snapshot_already_there_is_acknowledged()
     {
         await using var cluster = await TestCluster.BlankNodeAsync();
         await using var leader = FakePeer.Call(cluster[1].Address, 2);

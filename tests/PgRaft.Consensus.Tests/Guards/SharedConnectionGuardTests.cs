@@ -20,7 +20,7 @@ public class SharedConnectionGuardTests
     // A leader that has its own removal forwarded goes on asking to read, is refused as a stranger
     // once it is removed, and must learn that the removal was done.
     [Fact]
-    public async Task ARefusalLetsTheAnswersUnderWayThrough()
+    public async Task A_refusal_lets_the_answers_under_way_through()
     {
         var under = new TaskCompletionSource();
         var refused = new TaskCompletionSource();
@@ -43,7 +43,7 @@ public class SharedConnectionGuardTests
     }
 
     [Fact]
-    public async Task AnAnswerThatDoesNotComeDoesNotHoldUpTheRefusal()
+    public async Task An_answer_that_does_not_come_does_not_hold_up_the_refusal()
     {
         var under = new TaskCompletionSource();
         var refused = new TaskCompletionSource();
@@ -62,7 +62,7 @@ public class SharedConnectionGuardTests
     }
 
     [Fact]
-    public async Task WhoGoesWhileHisRequestIsSentLeavesTheOthersTheirs()
+    public async Task Who_goes_while_his_request_is_sent_leaves_the_others_theirs()
     {
         var released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using var peer = await FakePeer.StartAsync(async (request, answer, token) =>

@@ -16,7 +16,7 @@ public sealed class SlowMemberGuardTests
 
     // Two zones: the near one and the leader make the majority, until the near one dies.
     [Fact]
-    public async Task AMemberFarAwayIsBehindByFewRoundTrips()
+    public async Task A_member_far_away_is_behind_by_few_round_trips()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(
@@ -35,7 +35,7 @@ public sealed class SlowMemberGuardTests
 
     // Of five, two are fast; one of these is removed, and one of the slow ones must do.
     [Fact]
-    public async Task TheSlowOnesAreNotTakenForDeadWhenAFastOneIsRemoved()
+    public async Task The_slow_ones_are_not_taken_for_dead_when_a_fast_one_is_removed()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = await TestCluster.FoundAsync(

@@ -13,7 +13,7 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class SnapshotGuardTests
 {
     [Fact]
-    public async Task ASnapshotOvertakenByANewerOneIsDroppedAndHarmsNobody()
+    public async Task A_snapshot_overtaken_by_a_newer_one_is_dropped_and_harms_nobody()
     {
         await using var fixture = new LogFixture();
         fixture.Machine.Apply(1, 1, CommandEncoder.KvPut("k"u8, "old"u8));
@@ -29,7 +29,7 @@ public sealed class SnapshotGuardTests
     }
 
     [Fact]
-    public async Task ASnapshotBeingWrittenDoesNotHoldUpApplying()
+    public async Task A_snapshot_being_written_does_not_hold_up_applying()
     {
         await using var fixture = new LogFixture();
         fixture.Runtime = fixture.Runtime with { SnapshotIntervalEntries = 5 };
@@ -50,7 +50,7 @@ public sealed class SnapshotGuardTests
 
     // Sent as it is it would be refused again and again, and nobody could join.
     [Fact]
-    public async Task ASnapshotThatHasBeenDamagedSinceIsWrittenAnewAndSent()
+    public async Task A_snapshot_that_has_been_damaged_since_is_written_anew_and_sent()
     {
         await using var cluster = new TestCluster();
         cluster.Runtime = cluster.Runtime with { MaxLogEntries = 0 };
@@ -81,7 +81,7 @@ public sealed class SnapshotGuardTests
 
     // Refused, the leader would look for the place where the logs part below its own log.
     [Fact]
-    public async Task WhatASnapshotCoversCountsAsMatching()
+    public async Task What_a_snapshot_covers_counts_as_matching()
     {
         await using var source = new LogFixture();
         await using var cluster = new TestCluster();

@@ -13,7 +13,7 @@ namespace PgRaft.Consensus.Tests.Guards;
 public sealed class SnapshotOverTailTests
 {
     [Fact]
-    public async Task ASnapshotThatEndsWithinWhatIsNotOnDiskYetTakesItsPlace()
+    public async Task A_snapshot_that_ends_within_what_is_not_on_disk_yet_takes_its_place()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -40,7 +40,7 @@ public sealed class SnapshotOverTailTests
     }
 
     [Fact]
-    public async Task ASnapshotThatEndsWithinWhatIsOnDiskLeavesWhatFollows()
+    public async Task A_snapshot_that_ends_within_what_is_on_disk_leaves_what_follows()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);

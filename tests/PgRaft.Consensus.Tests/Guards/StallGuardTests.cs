@@ -20,7 +20,7 @@ public sealed class StallGuardTests
     private const int IsDiskStalled = 113;
 
     [Fact]
-    public async Task ALeaderWhoseDiskStandsStillIsReplacedAndComesBackAsAFollower()
+    public async Task A_leader_whose_disk_stands_still_is_replaced_and_comes_back_as_a_follower()
     {
         // So long that a busy machine does not end the leadership first.
         await using var cluster = new TestCluster { ElectionTimeout = 1000 };
@@ -116,7 +116,7 @@ public sealed class StallGuardTests
     // hangs in the write of a term. The two that are left need a third vote, which they cannot
     // have; the first needs theirs, and nobody puts it off.
     [Fact]
-    public async Task WhoCannotVoteAgreesToNoElection()
+    public async Task Who_cannot_vote_agrees_to_no_election()
     {
         await using var network = new FaultyNetwork();
         await using var cluster = new TestCluster { Network = network };
@@ -155,7 +155,7 @@ public sealed class StallGuardTests
 
     // Ongaro 2014 §10.2.1: nobody waits for the leader's own disk but its commit index.
     [Fact]
-    public async Task WhatALeaderIsStillSyncingTheOthersHaveOnDisk()
+    public async Task What_a_leader_is_still_syncing_the_others_have_on_disk()
     {
         await using var cluster = new TestCluster { ElectionTimeout = 2000 };
         var disks = AddOnDisks(cluster, 3);
@@ -184,7 +184,7 @@ public sealed class StallGuardTests
 
     // A leader that has given up comes again, each time with a connection and with entries.
     [Fact]
-    public async Task AnAppendForADiskThatHangsIsGivenUp()
+    public async Task An_append_for_a_disk_that_hangs_is_given_up()
     {
         await using var cluster = new TestCluster();
         var disks = AddOnDisks(cluster, 1);
@@ -217,7 +217,7 @@ public sealed class StallGuardTests
 
     // One thread reads what all clients send, and proposes their writes.
     [Fact]
-    public async Task AProposalDoesNotKeepItsThreadWhileATermIsBeingWritten()
+    public async Task A_proposal_does_not_keep_its_thread_while_a_term_is_being_written()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
@@ -277,7 +277,7 @@ public sealed class StallGuardTests
 
     // One follower takes a snapshot slowly while the other misses a round: the rounds must go on.
     [Fact]
-    public async Task ASlowSnapshotDoesNotHoldUpTheOthers()
+    public async Task A_slow_snapshot_does_not_hold_up_the_others()
     {
         await using var network = new FaultyNetwork();
         var runtime = TestCluster.DefaultRuntime with
@@ -322,7 +322,7 @@ public sealed class StallGuardTests
     // Fewer rounds than the engine's queue for a member holds: when it is full, the rest counts as
     // missing at once.
     [Fact]
-    public async Task ALeaderNoticesTheLossOfItsMajorityAlsoWhenAMemberWasMissingBefore()
+    public async Task A_leader_notices_a_lost_majority_when_a_member_was_missing_before()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -343,7 +343,7 @@ public sealed class StallGuardTests
     // Appends of one entry each, 20 ms each: a slow member's part of a round ends without its last
     // entry, and the engine waits for the third one's word.
     [Fact]
-    public async Task ALeaderWithAMemberAwayIsHeardByASlowOne()
+    public async Task A_leader_with_a_member_away_is_heard_by_a_slow_one()
     {
         await using var network = new FaultyNetwork();
         var runtime = TestCluster.DefaultRuntime with { BatchSizeEntries = 1 };
@@ -371,7 +371,7 @@ public sealed class StallGuardTests
 
     // Its absence was noticed by a leader that is elected again.
     [Fact]
-    public async Task AMemberThatWasAwayCountsInTheNextTerm()
+    public async Task A_member_that_was_away_counts_in_the_next_term()
     {
         await using var cluster = await TestCluster.FoundAsync(2);
         var (leader, followers) = await cluster.RolesAsync();

@@ -15,7 +15,7 @@ public sealed class TransferGuardTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
     [Fact]
-    public async Task TheLeaseEndsBeforeThePermissionLeavesAndComesBackInALaterTermOnly()
+    public async Task The_lease_ends_before_the_consent_and_returns_only_in_a_later_term()
     {
         await using var peer = await TakingPeer.FollowAsync();
         var leader = peer.Leader.Node;
@@ -53,7 +53,7 @@ public sealed class TransferGuardTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task ATargetThatDiesOrRefusesLeavesTheLeaderLeading(bool dies)
+    public async Task A_target_that_dies_or_refuses_leaves_the_leader_leading(bool dies)
     {
         await using var peer = await TakingPeer.FollowAsync();
         long term = peer.Leader.Node.Status.Term;
@@ -85,7 +85,7 @@ public sealed class TransferGuardTests
 
     // Of two voters nobody wins without it.
     [Fact]
-    public async Task TheLeaderThatHasConsentedVotesAsWell()
+    public async Task The_leader_that_has_consented_votes_as_well()
     {
         await using var peer = await TakingPeer.FollowAsync();
         var leader = peer.Leader;
@@ -110,7 +110,7 @@ public sealed class TransferGuardTests
     }
 
     [Fact]
-    public async Task CalledOffBeforeTheTargetIsAskedNothingHasHappened()
+    public async Task Called_off_before_the_target_is_asked_nothing_has_happened()
     {
         await using var peer = await TakingPeer.FollowAsync();
         long term = peer.Leader.Node.Status.Term;
@@ -123,7 +123,7 @@ public sealed class TransferGuardTests
     }
 
     [Fact]
-    public async Task OnceTheTargetIsAskedTheOutcomeIsUnknownAndNothingElseBegins()
+    public async Task Once_the_target_is_asked_the_outcome_is_unknown_and_nothing_else_begins()
     {
         await using var peer = await TakingPeer.FollowAsync();
         var asked = new TaskCompletionSource();
@@ -160,7 +160,7 @@ public sealed class TransferGuardTests
     }
 
     [Fact]
-    public async Task AnElectionCarriesTheConsentOfTheTermBeforeItAlone()
+    public async Task An_election_carries_the_consent_of_the_term_before_it_alone()
     {
         var consents = new ConcurrentQueue<long>();
         int preVotes = 0;
@@ -190,7 +190,7 @@ public sealed class TransferGuardTests
     }
 
     [Fact]
-    public async Task ALogThatIsClosedTakesNoProposal()
+    public async Task A_log_that_is_closed_takes_no_proposal()
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(3);
@@ -211,7 +211,7 @@ public sealed class TransferGuardTests
     }
 
     [Fact]
-    public async Task OnlyTheLeaderOfTheTermMakesAMemberStand()
+    public async Task Only_the_leader_of_the_term_makes_a_member_stand()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: 1500);
         var (leader, followers) = await cluster.RolesAsync();
@@ -237,7 +237,7 @@ public sealed class TransferGuardTests
     // The old leader's heartbeats go on until it learns of the election, and would restart the
     // follower's clock.
     [Fact]
-    public async Task AMemberThatIsAskedStandsAlthoughHeartbeatsGoOn()
+    public async Task A_member_that_is_asked_stands_although_heartbeats_go_on()
     {
         await using var cluster = new TestCluster { ElectionTimeout = 2000 };
         var self = cluster.AddAmongAbsent(1).Address;

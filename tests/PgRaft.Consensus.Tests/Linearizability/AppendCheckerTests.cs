@@ -9,7 +9,7 @@ namespace PgRaft.Consensus.Tests.Linearizability;
 public sealed class AppendCheckerTests
 {
     [Fact]
-    public void OneAfterAnotherTheIndexesRise()
+    public void One_after_another_the_indexes_rise()
     {
         Passes(null, Append("a", 1, 3, 0, 1), Append("b", 1, 5, 2, 3), Append("c", 2, 6, 4, 5));
         Fails("had returned", null, Append("a", 1, 3, 0, 1), Append("b", 1, 2, 2, 3));
@@ -17,11 +17,11 @@ public sealed class AppendCheckerTests
     }
 
     [Fact]
-    public void AnIndexIsGivenOnce() =>
+    public void An_index_is_given_once() =>
         Fails("was given to", null, Append("a", 1, 3, 0, 9), Append("b", 1, 3, 1, 8));
 
     [Fact]
-    public void AStaleTermIsNotAccepted()
+    public void A_stale_term_is_not_accepted()
     {
         Fails("stale term", null, Append("a", 2, 3, 0, 1), Append("b", 1, 4, 2, 3));
         Fails("stale term", null, Append("a", 2, 3, 0, 9), Append("b", 1, 4, 1, 8));
@@ -33,7 +33,7 @@ public sealed class AppendCheckerTests
     }
 
     [Fact]
-    public void AnAcknowledgedAppendIsInTheFinalLogOnceAsItWas()
+    public void An_acknowledged_append_is_in_the_final_log_once_as_it_was()
     {
         var append = Append("a", 1, 3, 0, 1);
         Passes([new(3, 1, "a")], append);
@@ -46,7 +46,7 @@ public sealed class AppendCheckerTests
     }
 
     [Fact]
-    public void AFailedAppendIsNeverInTheLogAndAnUnknownOneOnceAtMost()
+    public void A_failed_append_is_never_in_the_log_and_an_unknown_one_once_at_most()
     {
         var append = Append("a", 1, 0, 5, 6);
         Fails("failed, but", [new(3, 1, "a")], append with { Outcome = Outcome.Failed });
@@ -59,7 +59,7 @@ public sealed class AppendCheckerTests
     }
 
     [Fact]
-    public void AValueIsAppendedOnceAndReturnsAfterItsCall()
+    public void A_value_is_appended_once_and_returns_after_its_call()
     {
         Assert.Throws<ArgumentException>(() => AppendChecker.Check(
             [Append("a", 1, 3, 0, 1), Append("a", 1, 4, 2, 3)]));
@@ -67,7 +67,7 @@ public sealed class AppendCheckerTests
     }
 
     [Fact]
-    public void SmallHistoriesGetTheVerdictOfTryingEveryOrder()
+    public void Small_histories_get_the_verdict_of_trying_every_order()
     {
         const int Runs = 6000;
         int linearizable = 0;
@@ -95,7 +95,7 @@ public sealed class AppendCheckerTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void ALongHistoryPassesAndOneLieIsCaught(int seed)
+    public void A_long_history_passes_and_one_lie_is_caught(int seed)
     {
         var random = new Random(seed);
         var (ops, log) = OfLog(random, 2000);

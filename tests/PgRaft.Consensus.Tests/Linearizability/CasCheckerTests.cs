@@ -10,7 +10,7 @@ public sealed class CasCheckerTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);
 
     [Fact]
-    public void ASwapHoldsOnlyOnWhatIsThere()
+    public void A_swap_holds_only_on_what_is_there()
     {
         Passes(Put("a", 0, 1), Swap("a", "b", 2, 3), Get("b", 4, 5));
         Fails(Put("a", 0, 1), Swap("x", "b", 2, 3));
@@ -19,14 +19,14 @@ public sealed class CasCheckerTests
     }
 
     [Fact]
-    public void OfTwoSwapsOfOneValueOneHolds()
+    public void Of_two_swaps_of_one_value_one_holds()
     {
         Fails(Put("a", 0, 1), Swap("a", "b", 2, 9), Swap("a", "c", 3, 8));
         Passes(Put("a", 0, 1), Swap("a", "b", 2, 9), NoSwap("a", "c", 3, 8));
     }
 
     [Fact]
-    public void AComparisonThatFailsNeedsAReason()
+    public void A_comparison_that_fails_needs_a_reason()
     {
         Fails(Put("a", 0, 1), NoSwap("a", "b", 2, 3));
         Passes(Put("a", 0, 1), NoSwap("x", "b", 2, 3));
@@ -34,7 +34,7 @@ public sealed class CasCheckerTests
     }
 
     [Fact]
-    public void ASwapOfUnknownOutcomeMayHaveHappened()
+    public void A_swap_of_unknown_outcome_may_have_happened()
     {
         var maybe = Swap("a", "b", 2, 3) with { Outcome = Outcome.Unknown, Swapped = false };
         Passes(Put("a", 0, 1), maybe, Get("b", 4, 5));
@@ -44,7 +44,7 @@ public sealed class CasCheckerTests
     }
 
     [Fact]
-    public void ARevisionStandsForItsWrite()
+    public void A_revision_stands_for_its_write()
     {
         Passes(At(Put("a", 0, 1), 5), SwapAt(5, "b", 6, 2, 3), At(Get("b", 4, 5), 6));
         Fails(At(Put("a", 0, 1), 5), At(Put("b", 2, 3), 6), SwapAt(5, "c", 7, 4, 5));
@@ -52,7 +52,7 @@ public sealed class CasCheckerTests
     }
 
     [Fact]
-    public void ARevisionIsToldOfOneValueAndKnownBeforeItIsUsed()
+    public void A_revision_is_told_of_one_value_and_known_before_it_is_used()
     {
         Assert.Contains("two values", Fails(
             At(Put("a", 0, 1), 5), At(Put("b", 2, 3), 5), SwapAt(5, "c", 6, 4, 5)),
@@ -65,19 +65,19 @@ public sealed class CasCheckerTests
     }
 
     [Fact]
-    public void RevisionsGrowWithEveryWrite()
+    public void Revisions_grow_with_every_write()
     {
         Fails(At(Put("a", 0, 1), 6), At(Put("b", 2, 3), 5), SwapAt(5, "c", 7, 4, 5));
         Passes(At(Put("a", 0, 3), 6), At(Put("b", 0, 3), 5), SwapAt(6, "c", 7, 4, 5));
     }
 
     [Fact]
-    public void AValueWrittenTwiceCannotHaveARevision() =>
+    public void A_value_written_twice_cannot_have_a_revision() =>
         Assert.Throws<ArgumentException>(() => RegisterChecker.Check(
             [At(Put("a", 0, 1), 5), Put("a", 2, 3), SwapAt(5, "c", 6, 4, 5)], Limit));
 
     [Fact]
-    public void AViolationIsShownWithoutReadsThatHaveNoPartInIt()
+    public void A_violation_is_shown_without_reads_that_have_no_part_in_it()
     {
         string explanation = Fails(
             Put("a", 0, 1), Get("a", 2, 3), Swap("a", "b", 4, 9), Swap("a", "c", 5, 8));
@@ -92,7 +92,7 @@ public sealed class CasCheckerTests
     }
 
     [Fact]
-    public void SmallHistoriesGetTheVerdictOfTryingEveryOrder()
+    public void Small_histories_get_the_verdict_of_trying_every_order()
     {
         const int Runs = 6000;
         int linearizable = 0;
@@ -115,7 +115,8 @@ public sealed class CasCheckerTests
     [InlineData(1, 3, 300)]
     [InlineData(2, 8, 120)]
     [InlineData(3, 12, 80)]
-    public void AnAtomicRegisterPassesAndOneLieIsCaught(int seed, int processes, int opsEach)
+    public void An_atomic_register_passes_and_one_lie_is_caught(
+        int seed, int processes, int opsEach)
     {
         var ops = CasHistories.OfRegister(new Random(seed), processes, opsEach);
         Assert.Equal(new CheckResult.Linearizable(), RegisterChecker.Check(ops, Limit));

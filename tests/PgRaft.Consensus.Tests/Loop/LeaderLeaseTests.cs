@@ -19,7 +19,7 @@ public sealed class LeaderLeaseTests
     [InlineData(new long[] { 9, 4, 8, 2 }, 8)]
     [InlineData(new long[] { 3 }, 3)] // of two, both are needed
     [InlineData(new long[] { 6, 3, 0 }, 3)] // of four, three are needed
-    public void CountsFromWhenAMajorityWasLastComplete(
+    public void Counts_from_when_a_majority_was_last_complete(
         long[] acknowledgedSeconds, long sinceSeconds)
     {
         var node = new DrivenState(acknowledgedSeconds.Length + 1);
@@ -42,7 +42,7 @@ public sealed class LeaderLeaseTests
     }
 
     [Fact]
-    public void AcknowledgementsOfAnotherTermDoNotCount()
+    public void Acknowledgements_of_another_term_do_not_count()
     {
         _node.Lead(3);
         _node.Answer(_node.Links[0], 3, _node.Now);
@@ -53,7 +53,7 @@ public sealed class LeaderLeaseTests
     }
 
     [Fact]
-    public void ALeaseThatWasGivenUpIsNeverRenewedInItsTerm()
+    public void A_lease_that_was_given_up_is_never_renewed_in_its_term()
     {
         _node.Lead(5);
         _node.Answer(_node.Links[0], 5, 5 * Second);
@@ -70,7 +70,7 @@ public sealed class LeaderLeaseTests
     }
 
     [Fact]
-    public void NothingRenewsALeaseThatEnded()
+    public void Nothing_renews_a_lease_that_ended()
     {
         _node.Lead(1);
         _node.Answer(_node.Links[0], 1, 5 * Second);

@@ -17,7 +17,7 @@ public sealed class QuorumTests
     [InlineData(5, 3, true)]
     [InlineData(4, 2, true)] // two of four are no majority
     [InlineData(1, 0, false)]
-    public void AMajorityIsMissingWhenTooManyWereAskedInVain(
+    public void A_majority_is_missing_when_too_many_were_asked_in_vain(
         int members, int unreachable, bool isLost)
     {
         var node = new DrivenState(members);
@@ -26,7 +26,7 @@ public sealed class QuorumTests
     }
 
     [Fact]
-    public void WhatWasLostIsForgottenWithALeaderAndWithTime()
+    public void What_was_lost_is_forgotten_with_a_leader_and_with_time()
     {
         Assert.Equal((0, null), (_node.View.NoQuorumDeadlineNs, _node.View.Live));
         Assert.Equal(_node.Now + (4 * Second), AskInVain(_node, 2));
@@ -42,7 +42,7 @@ public sealed class QuorumTests
 
     // Not how many they are: one may come for another.
     [Fact]
-    public void TheLiveMembersAreWhatTheyAreSinceTheyWereOthers()
+    public void The_live_members_are_what_they_are_since_they_were_others()
     {
         _node.Lead(1);
         long first = _node.Now += Ms;
@@ -55,7 +55,7 @@ public sealed class QuorumTests
     }
 
     [Fact]
-    public void AFailureCountsUntilTheNextAnswerAndForAWhile()
+    public void A_failure_counts_until_the_next_answer_and_for_a_while()
     {
         Assert.NotEqual(0, AskInVain(_node, 2));
         _node.Links[1].AnsweredAt = _node.Now += Ms;

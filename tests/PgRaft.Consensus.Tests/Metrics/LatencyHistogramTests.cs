@@ -14,7 +14,7 @@ public sealed class LatencyHistogramTests
     [InlineData(0.3, 11)]
     [InlineData(10, 15)]
     [InlineData(11, 16)]
-    public void ADurationIsInTheFirstBucketThatHoldsIt(double seconds, int bucket)
+    public void A_duration_is_in_the_first_bucket_that_holds_it(double seconds, int bucket)
     {
         var histogram = new LatencyHistogram();
 
@@ -26,7 +26,7 @@ public sealed class LatencyHistogramTests
     }
 
     [Fact]
-    public void BucketsRise() => Assert.Equal(
+    public void Buckets_rise() => Assert.Equal(
         LatencyHistogram.BoundsSeconds.ToArray().Order(),
         LatencyHistogram.BoundsSeconds.ToArray());
 }

@@ -13,7 +13,7 @@ public sealed class LeadershipHistoryTests
     public LeadershipHistoryTests() => _history = new(TimeProvider.System, _meters);
 
     [Fact]
-    public void WhatDoesNotChangeIsNotedOnce()
+    public void What_does_not_change_is_noted_once()
     {
         Note(NodeRole.Follower, 1, 2);
         Note(NodeRole.Follower, 1, 2);
@@ -23,7 +23,7 @@ public sealed class LeadershipHistoryTests
     }
 
     [Fact]
-    public void ALifeHasItsCauses()
+    public void A_life_has_its_causes()
     {
         Note(NodeRole.Follower, 1, 0);
         Note(NodeRole.Follower, 1, 2);
@@ -56,7 +56,7 @@ public sealed class LeadershipHistoryTests
 
     // A candidate says why it stands at each change of its log, more often than it is noted.
     [Fact]
-    public void WhyANodeStoodIsNotWhyItsLeadershipEnded()
+    public void Why_a_node_stood_is_not_why_its_leadership_ended()
     {
         Note(NodeRole.Candidate, 5, 0);
         _history.Expect("heard from no leader within the election timeout");
@@ -72,7 +72,7 @@ public sealed class LeadershipHistoryTests
     }
 
     [Fact]
-    public void TheLastHundredAreKept()
+    public void The_last_hundred_are_kept()
     {
         for (int term = 1; term <= 250; term++)
         {

@@ -14,7 +14,7 @@ public sealed class BackupFileTests
     private const int MaxSteps = 200;
 
     [Fact]
-    public void WhatIsWrittenIsRead()
+    public void What_is_written_is_read()
     {
         var disk = new SimulatedDisk();
         var state = Backups.State(keys: 50);
@@ -32,7 +32,7 @@ public sealed class BackupFileTests
 
     // A released format stays readable and stays what we write.
     [Fact]
-    public void VersionOneIsWhatItWas()
+    public void Version_one_is_what_it_was()
     {
         byte[] golden = Convert.FromHexString(
             File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "golden", "backup_v1.hex"))
@@ -47,7 +47,7 @@ public sealed class BackupFileTests
     }
 
     [Fact]
-    public void AFlippedBitIsRefusedWhereverItIs()
+    public void A_flipped_bit_is_refused_wherever_it_is()
     {
         var disk = new SimulatedDisk();
         long length = Backups.Write(disk, Backups.State(keys: 5)).TotalBytes;
@@ -63,7 +63,7 @@ public sealed class BackupFileTests
     }
 
     [Fact]
-    public void AFileThatWasCutOffIsRefusedWhereverItEnds()
+    public void A_file_that_was_cut_off_is_refused_wherever_it_ends()
     {
         var disk = new SimulatedDisk();
         byte[] whole = ContentOf(disk, keys: 5);
@@ -80,7 +80,7 @@ public sealed class BackupFileTests
 
     // It was verified, and is another when it is copied.
     [Fact]
-    public void AFileThatChangesWhileItIsRestoredIsNotTaken()
+    public void A_file_that_changes_while_it_is_restored_is_not_taken()
     {
         var disk = new SimulatedDisk();
         Backups.Write(disk, Backups.State(keys: 5));
@@ -94,7 +94,7 @@ public sealed class BackupFileTests
 
     // Checksums right, content another's: as if somebody had put two backups together.
     [Fact]
-    public void AStateThatIsNotTheHeadersIsRefused()
+    public void A_state_that_is_not_the_headers_is_refused()
     {
         var disk = new SimulatedDisk();
         var other = Backups.About() with
@@ -121,7 +121,7 @@ public sealed class BackupFileTests
     }
 
     [Fact]
-    public void AnotherFormatIsNamed()
+    public void Another_format_is_named()
     {
         var disk = new SimulatedDisk();
         byte[] content = ContentOf(disk, keys: 1);
@@ -133,7 +133,7 @@ public sealed class BackupFileTests
     }
 
     [Fact]
-    public void WhateverHasTheNameIsLeftAlone()
+    public void Whatever_has_the_name_is_left_alone()
     {
         var disk = new SimulatedDisk();
         Put(disk, [1, 2, 3]);
@@ -146,7 +146,7 @@ public sealed class BackupFileTests
 
     // The early look is a courtesy; this is the guard.
     [Fact]
-    public void ANameThatIsTakenMeanwhileIsNotOverwritten()
+    public void A_name_that_is_taken_meanwhile_is_not_overwritten()
     {
         var disk = new SimulatedDisk();
         using var file = new SnapshotFile(disk, "/backups/temporary", isNew: true);
@@ -186,7 +186,7 @@ public sealed class BackupFileTests
     }
 
     [Fact]
-    public void AFullDiskLeavesNothing()
+    public void A_full_disk_leaves_nothing()
     {
         var disk = new SimulatedDisk { SpaceBytes = 1000 };
         var error = Assert.Throws<PgraftException>(
@@ -198,7 +198,7 @@ public sealed class BackupFileTests
     }
 
     [Fact]
-    public void AFailedSyncLeavesNothing()
+    public void A_failed_sync_leaves_nothing()
     {
         var disk = new SimulatedDisk { FailSync = 1 };
         var error = Assert.Throws<PgraftException>(
@@ -208,7 +208,7 @@ public sealed class BackupFileTests
     }
 
     [Fact]
-    public void ACallThatIsCancelledLeavesNothing()
+    public void A_call_that_is_cancelled_leaves_nothing()
     {
         var disk = new SimulatedDisk();
         Assert.ThrowsAny<OperationCanceledException>(() => BackupWriter.Write(

@@ -16,14 +16,14 @@ public sealed class ClientPathTests : IDisposable
     [InlineData("../up")]
     [InlineData("/tmp/with\0nul")]
     [InlineData("/tmp/")]
-    public void APathThatNamesNoFileIsRefused(string path)
+    public void A_path_that_names_no_file_is_refused(string path)
     {
         Refused(StatusCode.BadArgument, () => Write(path));
         Refused(StatusCode.BadArgument, () => Backups.Verify(PhysicalIo.Instance, path));
     }
 
     [Fact]
-    public void APathThatIsTooLongIsRefused()
+    public void A_path_that_is_too_long_is_refused()
     {
         Refused(StatusCode.BadArgument, () => Write("/" + new string('x', 4096)));
         Refused(StatusCode.BadArgument, () => Write(In(new string('x', 256))));
@@ -32,7 +32,7 @@ public sealed class ClientPathTests : IDisposable
     }
 
     [Fact]
-    public void ADirectoryThatIsNotThereIsRefused()
+    public void A_directory_that_is_not_there_is_refused()
     {
         var error = Refused(StatusCode.BadArgument, () => Write(In("missing/file")));
         Assert.Contains(In("missing/file"), error.Message, StringComparison.Ordinal);
@@ -43,7 +43,7 @@ public sealed class ClientPathTests : IDisposable
     }
 
     [Fact]
-    public void OnlyARegularFileIsRead()
+    public void Only_a_regular_file_is_read()
     {
         Refused(StatusCode.BadArgument, () => Backups.Verify(PhysicalIo.Instance, _directory.Path));
         Refused(StatusCode.BadArgument, () => Backups.Verify(PhysicalIo.Instance, "/dev/zero"));
@@ -58,7 +58,7 @@ public sealed class ClientPathTests : IDisposable
     }
 
     [Fact]
-    public void ALinkIsNotFollowedToWriteAndIsToRead()
+    public void A_link_is_not_followed_to_write_and_is_to_read()
     {
         File.CreateSymbolicLink(In("link"), In("target"));
         Refused(StatusCode.BadArgument, () => Write(In("link")));
@@ -69,7 +69,7 @@ public sealed class ClientPathTests : IDisposable
     }
 
     [Fact]
-    public void ANameThatLeadsNowhereIsTaken()
+    public void A_name_that_leads_nowhere_is_taken()
     {
         File.CreateSymbolicLink(In("loop"), In("loop"));
         Refused(StatusCode.BadArgument, () => Write(In("loop")));
@@ -77,7 +77,7 @@ public sealed class ClientPathTests : IDisposable
     }
 
     [Fact]
-    public void TheFileIsItsOwnersAlone()
+    public void The_file_is_its_owners_alone()
     {
         Write(In("backup"));
         Assert.Equal(
@@ -88,7 +88,7 @@ public sealed class ClientPathTests : IDisposable
     [Theory]
     [InlineData("")]
     [InlineData("log/")]
-    public void NothingIsPutIntoADataDirectory(string below)
+    public void Nothing_is_put_into_a_data_directory(string below)
     {
         using var data = DataDirectory.Open(In("data"), "test", 1);
         Directory.CreateDirectory(In("data/log"));

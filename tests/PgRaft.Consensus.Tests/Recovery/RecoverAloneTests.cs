@@ -21,7 +21,7 @@ public sealed class RecoverAloneTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
 
     [Fact]
-    public async Task TheSurvivorGoesOnWithEverythingItHas()
+    public async Task The_survivor_goes_on_with_everything_it_has()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var survivor = await SurvivorAsync(cluster, keys: 10);
@@ -44,7 +44,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task EntriesThatWereNotKnownCommittedAreKept()
+    public async Task Entries_that_were_not_known_committed_are_kept()
     {
         await using var cluster = Stranded(PhysicalIo.Instance);
         await StrandAsync(cluster);
@@ -57,7 +57,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task ThoseLeftBehindCannotDisturbWhenTheyComeBack()
+    public async Task Those_left_behind_cannot_disturb_when_they_come_back()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var survivor = await SurvivorAsync(cluster, keys: 1);
@@ -82,7 +82,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task AConnectionFromBeforeIsOfNoUseAfterwards()
+    public async Task A_connection_from_before_is_of_no_use_afterwards()
     {
         await using var cluster = Stranded(PhysicalIo.Instance);
         await StrandAsync(cluster);
@@ -102,7 +102,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task ANewServerMayHaveALostMembersIdAndAnotherAddress()
+    public async Task A_new_server_may_have_a_lost_members_id_and_another_address()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var survivor = await SurvivorAsync(cluster, keys: 3);
@@ -119,14 +119,14 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task ALeaderRefuses()
+    public async Task A_leader_refuses()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await RefusedAsync(cluster[1], "this node leads it");
     }
 
     [Fact]
-    public async Task ALeaderThatHasLostItsMajorityMayGoOnAloneAtOnce()
+    public async Task A_leader_that_has_lost_its_majority_may_go_on_alone_at_once()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         await cluster.PutAsync("k", "v");
@@ -142,7 +142,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task AFollowerOfALeaderRefuses()
+    public async Task A_follower_of_a_leader_refuses()
     {
         await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
@@ -151,7 +151,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task AMajorityThatAnswersIsNotLeft()
+    public async Task A_majority_that_answers_is_not_left()
     {
         await using var peer = await FakePeer.StartAsync(Answer(leaderId: 0, lastIndex: 0));
         await using var cluster = Stranded(PhysicalIo.Instance, peer.Address);
@@ -161,7 +161,7 @@ public sealed class RecoverAloneTests
 
     // Another version, say: it is there, whatever it makes of the question.
     [Fact]
-    public async Task AMemberThatSaysHelloAndNothingElseIsThere()
+    public async Task A_member_that_says_hello_and_nothing_else_is_there()
     {
         await using var peer = await FakePeer.StartAsync(
             (_, _, _) => throw new InvalidDataException("Unknown message type 11."));
@@ -171,7 +171,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task AMemberThatKnowsALeaderIsBelieved()
+    public async Task A_member_that_knows_a_leader_is_believed()
     {
         await using var peer = await FakePeer.StartAsync(Answer(leaderId: 4, lastIndex: 0));
         await using var cluster = Stranded(PhysicalIo.Instance, peer.Address, members: 5);
@@ -180,7 +180,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task AMemberWithANewerLogIsTheOneToGoOn()
+    public async Task A_member_with_a_newer_log_is_the_one_to_go_on()
     {
         await using var peer = await FakePeer.StartAsync(Answer(leaderId: 0, lastIndex: 4));
         await using var cluster = Stranded(PhysicalIo.Instance, peer.Address, members: 5);
@@ -195,7 +195,7 @@ public sealed class RecoverAloneTests
     [InlineData(4, true, "node 4 leads it")]
     [InlineData(0, false, "a majority of the members answers")]
     [InlineData(0, true, "a majority of the members answers")]
-    public async Task AMemberByTheConfigurationBeforeIsAskedToo(
+    public async Task A_member_by_the_configuration_before_is_asked_too(
         int leaderId, bool moved, string reason)
     {
         await using var peer = await FakePeer.StartAsync(Answer(leaderId, lastIndex: 0));
@@ -207,7 +207,7 @@ public sealed class RecoverAloneTests
 
     // Neither knows that the fourth was added for good; but both elect by the four.
     [Fact]
-    public async Task WhoHasTheNewestConfigurationDoesNotCountByTheOneBefore()
+    public async Task Who_has_the_newest_configuration_does_not_count_by_the_one_before()
     {
         await using var peer = await FakePeer.StartAsync(Answer(leaderId: 0, lastIndex: 3));
         await using var cluster = Stranded(PhysicalIo.Instance, peer.Address);
@@ -219,7 +219,7 @@ public sealed class RecoverAloneTests
 
     // After a restart it does not know that the second was ever added for good.
     [Fact]
-    public async Task AFounderThatHasLostTheOneItAddedGoesOn()
+    public async Task A_founder_that_has_lost_the_one_it_added_goes_on()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         var second = cluster.Add(2);
@@ -234,7 +234,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task AMinorityWithOlderLogsIsLeft()
+    public async Task A_minority_with_older_logs_is_left()
     {
         await using var peer = await FakePeer.StartAsync(Answer(leaderId: 0, lastIndex: 3));
         await using var cluster = Stranded(PhysicalIo.Instance, peer.Address, members: 5);
@@ -244,7 +244,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task ANodeWithoutAClusterRefuses()
+    public async Task A_node_without_a_cluster_refuses()
     {
         await using var cluster = new TestCluster();
         cluster.Add(cluster.Prepare(1, PhysicalIo.Instance, TimeProvider.System, founding: false));
@@ -253,7 +253,7 @@ public sealed class RecoverAloneTests
     }
 
     [Fact]
-    public async Task ARemovedMemberRefuses()
+    public async Task A_removed_member_refuses()
     {
         await using var cluster = Stranded(PhysicalIo.Instance);
         await StrandAsync(cluster, lastEntry: c => ((Configuration)c.Remove(c.Find(1)!)).Bytes);

@@ -20,7 +20,7 @@ public sealed class RestoreTests : IDisposable
     private readonly TemporaryDirectory _directory = new();
 
     [Fact]
-    public async Task ARestoredNodeLeadsANewClusterWithTheStateOfTheBackup()
+    public async Task A_restored_node_leads_a_new_cluster_with_the_state_of_the_backup()
     {
         await using var old = await TestCluster.FoundAsync(3);
         var info = await BackupAsync(old, keys: 20);
@@ -52,7 +52,7 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task ANodeThatWasInvitedCanBeRestored()
+    public async Task A_node_that_was_invited_can_be_restored()
     {
         await using var old = await TestCluster.FoundAsync(1);
         var info = await BackupAsync(old, keys: 5);
@@ -71,7 +71,7 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task ANodeThatIsBeingRestoredIsNotAdded()
+    public async Task A_node_that_is_being_restored_is_not_added()
     {
         await using var old = await TestCluster.FoundAsync(1);
         var info = await BackupAsync(old, keys: 5);
@@ -97,7 +97,7 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task ARestoredNodeTakesNewMembersAndNoneOfTheOldCluster()
+    public async Task A_restored_node_takes_new_members_and_none_of_the_old_cluster()
     {
         await using var old = await TestCluster.FoundAsync(3);
         await BackupAsync(old, keys: 5);
@@ -118,7 +118,7 @@ public sealed class RestoreTests : IDisposable
 
     // The file has its name already, and the next start would find it.
     [Fact]
-    public async Task WhenNobodyKnowsWhetherItIsOnDiskTheOutcomeIsUnknownAndTheNodeEnds()
+    public async Task When_it_may_be_on_disk_the_outcome_is_unknown_and_the_node_ends()
     {
         await using var old = await TestCluster.FoundAsync(1);
         var info = await BackupAsync(old, keys: 5);
@@ -138,7 +138,7 @@ public sealed class RestoreTests : IDisposable
 
     // The log that was there cannot begin anew after the snapshot.
     [Fact]
-    public async Task WhenItIsOnDiskAndTheLogHasNoRoomTheOutcomeIsUnknown()
+    public async Task When_it_is_on_disk_and_the_log_has_no_room_the_outcome_is_unknown()
     {
         await using var old = await TestCluster.FoundAsync(1);
         var info = await BackupAsync(old, keys: 5);
@@ -158,7 +158,7 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task ABackupOfAnotherClusterIsRefusedAndNothingChanges()
+    public async Task A_backup_of_another_cluster_is_refused_and_nothing_changes()
     {
         await using var cluster = await WaitingAsync(PhysicalIo.Instance);
         Backups.Write(PhysicalIo.Instance, Backups.State(3), BackupPath, clusterId: "another");
@@ -166,7 +166,7 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task ADamagedBackupIsRefusedAndNothingChanges()
+    public async Task A_damaged_backup_is_refused_and_nothing_changes()
     {
         await using var cluster = await WaitingAsync(PhysicalIo.Instance);
         Backups.Write(PhysicalIo.Instance, Backups.State(3), BackupPath);
@@ -177,7 +177,7 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task ANodeThatBelongsToAClusterIsNotOverwritten()
+    public async Task A_node_that_belongs_to_a_cluster_is_not_overwritten()
     {
         await using var cluster = await TestCluster.FoundAsync(1);
         await cluster.PutAsync("k", "v");
@@ -189,7 +189,7 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task WithoutRoomTheNodeGoesOnWaiting()
+    public async Task Without_room_the_node_goes_on_waiting()
     {
         var disk = new SimulatedDisk();
         await using var cluster = await WaitingAsync(disk);

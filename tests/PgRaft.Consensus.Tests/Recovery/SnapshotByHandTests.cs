@@ -14,7 +14,7 @@ public sealed class SnapshotByHandTests
     private const int NotWritten = 303;
 
     [Fact]
-    public async Task ASnapshotCoversWhatWasAppliedAndIsTakenOnce()
+    public async Task A_snapshot_covers_what_was_applied_and_is_taken_once()
     {
         await using var fixture = new LogFixture();
         await ApplyAsync(fixture, first: 1, last: 3);
@@ -27,7 +27,7 @@ public sealed class SnapshotByHandTests
     }
 
     [Fact]
-    public async Task OneThatIsBeingWrittenIsWaitedForAndCountsIfItCovers()
+    public async Task One_that_is_being_written_is_waited_for_and_counts_if_it_covers()
     {
         await using var fixture = new LogFixture();
         await ApplyAsync(fixture, first: 1, last: 3);
@@ -48,7 +48,7 @@ public sealed class SnapshotByHandTests
     }
 
     [Fact]
-    public async Task WithNothingAppliedThereIsNone()
+    public async Task With_nothing_applied_there_is_none()
     {
         await using var fixture = new LogFixture();
         var error = await Assert.ThrowsAsync<PgraftException>(
@@ -57,7 +57,7 @@ public sealed class SnapshotByHandTests
     }
 
     [Fact]
-    public async Task WithoutRoomTheCallFailsAndTheNodeGoesOn()
+    public async Task Without_room_the_call_fails_and_the_node_goes_on()
     {
         var disk = new SimulatedDisk();
         await using var cluster = await OneAsync(disk);
@@ -87,7 +87,7 @@ public sealed class SnapshotByHandTests
     [InlineData("Rename", StatusCode.DiskFull, StatusCode.DiskFull)]
     [InlineData("SyncDirectory", StatusCode.DiskFull, StatusCode.IoError)]
     [InlineData("SyncDirectory", StatusCode.IoError, StatusCode.IoError)]
-    public async Task OneWhoseNameMayNotBeOnDiskEndsTheNode(
+    public async Task One_whose_name_may_not_be_on_disk_ends_the_node(
         string operation, StatusCode thrown, StatusCode expected)
     {
         var disk = new NameTrouble(Enum.Parse<IoOperation>(operation), thrown);
@@ -111,7 +111,7 @@ public sealed class SnapshotByHandTests
 
     // As a power failure leaves it that lost the deletion of the older one.
     [Fact]
-    public async Task ADamagedOneIsPassedOverForAnOlderOneAndTheLogSaysSo()
+    public async Task A_damaged_one_is_passed_over_for_an_older_one_and_the_log_says_so()
     {
         var disk = new SimulatedDisk();
         await using var cluster = await OneAsync(disk);
@@ -141,7 +141,7 @@ public sealed class SnapshotByHandTests
 
     // Nothing more comes that would notice.
     [Fact]
-    public async Task ASnapshotThatBecameDueWhileOneWasWrittenIsTakenNext()
+    public async Task A_snapshot_that_became_due_while_one_was_written_is_taken_next()
     {
         await using var fixture = new LogFixture();
         fixture.Runtime = fixture.Runtime with { SnapshotIntervalEntries = 5 };
@@ -155,7 +155,7 @@ public sealed class SnapshotByHandTests
 
     // Where a leader is heard of, its rounds are an occasion: here there is none.
     [Fact]
-    public async Task AShorterIntervalTakesEffectAtOnce()
+    public async Task A_shorter_interval_takes_effect_at_once()
     {
         await using var cluster = await TestCluster.FoundAsync(2);
         var (leader, followers) = await cluster.RolesAsync();
@@ -177,7 +177,7 @@ public sealed class SnapshotByHandTests
     }
 
     [Fact]
-    public async Task FewerEntriesAreKeptAtOnce()
+    public async Task Fewer_entries_are_kept_at_once()
     {
         // About 60 entries fill a segment of 64 KiB.
         await using var cluster = await OneAsync(new SimulatedDisk());

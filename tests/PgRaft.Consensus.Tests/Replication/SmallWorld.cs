@@ -102,7 +102,7 @@ internal sealed class SmallWorld
 {
     private const int Heartbeat = 100_000;
     private const int BatchDelay = 10;
-    private const int Many = BatchPacer.Many;
+    private const int Many = ReplicationBatcher.Many;
     private const int Term = 3;
     private readonly FakeLog _log = new();
     private readonly DrivenReplicator _leader;

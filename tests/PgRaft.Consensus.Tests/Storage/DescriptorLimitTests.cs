@@ -17,7 +17,7 @@ public sealed class DescriptorLimitTests
     private const int OpenFiles = 7;
 
     [Fact]
-    public void WithoutADescriptorOpeningIsAShortageAndWithoutAFileItIsNone()
+    public void Without_a_descriptor_opening_is_a_shortage_and_without_a_file_it_is_none()
     {
         using var directory = new TemporaryDirectory();
         string path = directory["file"];

@@ -10,7 +10,7 @@ public sealed class FoundingFileTests
     private const string Directory = "/data";
 
     [Fact]
-    public void AFoundingThatWasWrittenSurvivesAPowerFailure()
+    public void A_founding_that_was_written_survives_a_power_failure()
     {
         var disk = new SimulatedDisk();
         var members = Configuration.Found(7, [new MemberAddress(1, "10.0.1.11", 7001)]);

@@ -29,7 +29,7 @@ public class GoldenFileTests
     [Theory]
     [InlineData("term_v1", 0)]
     [InlineData("term_faith_v1", 0x31323334)]
-    public void Term(string name, int lockoutMs)
+    public void The_term_file_keeps_its_format(string name, int lockoutMs)
     {
         Put("/data/term", Golden(name));
         var found = TermStore.Open(Directory, _disk);
@@ -44,7 +44,7 @@ public class GoldenFileTests
     }
 
     [Fact]
-    public void Stamp()
+    public void The_stamp_file_keeps_its_format()
     {
         var stamp = DirectoryStamp.Decode(Golden("stamp_v1"), "/data/stamp");
 
@@ -54,7 +54,7 @@ public class GoldenFileTests
     }
 
     [Fact]
-    public void Founding()
+    public void The_founding_file_keeps_its_format()
     {
         Put("/data/founding", Golden("founding_v1"));
         AssertMembers(FoundingFile.Read(_disk, Directory)!);
@@ -84,7 +84,7 @@ public class GoldenFileTests
 
     // The second batch supersedes the end of the first.
     [Fact]
-    public void Segment()
+    public void The_segment_file_keeps_its_format()
     {
         byte[] whole = new byte[LogOptions.MinSegmentBytes];
         Golden("segment_v1").CopyTo(whole, 0);
@@ -122,7 +122,7 @@ public class GoldenFileTests
     }
 
     [Fact]
-    public void Snapshot()
+    public void The_snapshot_file_keeps_its_format()
     {
         string name = $"/data/{SnapshotFormat.NameOf(0x3132, 0x4142)}";
         Put(name, Golden("snapshot_file_v1"));

@@ -13,7 +13,7 @@ public sealed class KnownPeersTests
     private static readonly Guid Second = new("22222222-0000-0000-0000-000000000002");
 
     [Fact]
-    public void TheFirstDataDirCountsAndSurvivesAPowerFailure()
+    public void The_first_data_dir_counts_and_survives_a_power_failure()
     {
         var disk = new SimulatedDisk();
         var met = KnownPeers.Open(disk, Directory);
@@ -32,7 +32,7 @@ public sealed class KnownPeersTests
     }
 
     [Fact]
-    public void AnotherFoundingMeetsEverybodyAnew()
+    public void Another_founding_meets_everybody_anew()
     {
         var met = KnownPeers.Open(new SimulatedDisk(), Directory);
         Assert.True(met.Register(3, First, Founding));
@@ -44,7 +44,7 @@ public sealed class KnownPeersTests
     }
 
     [Fact]
-    public void WhoBelongsToNoFoundingOrSaysNothingIsNotMet()
+    public void Who_belongs_to_no_founding_or_says_nothing_is_not_met()
     {
         var met = KnownPeers.Open(new SimulatedDisk(), Directory);
 
@@ -56,7 +56,7 @@ public sealed class KnownPeersTests
 
     // Hellos come from anybody who reaches the port.
     [Fact]
-    public void TheyAreLimited()
+    public void They_are_limited()
     {
         var disk = new SimulatedDisk();
         var met = KnownPeers.Open(disk, Directory);
@@ -71,7 +71,7 @@ public sealed class KnownPeersTests
     [InlineData(0)]
     [InlineData(9)]
     [InlineData(20)]
-    public void ADamagedFileIsRefusedByName(int offset)
+    public void A_damaged_file_is_refused_by_name(int offset)
     {
         var disk = new SimulatedDisk();
         var met = KnownPeers.Open(disk, Directory);

@@ -71,7 +71,7 @@ internal sealed partial class PeerSecurity : IDisposable
     /// <summary>Ends the warnings; connections continue.</summary>
     public void Dispose() => _watch?.Dispose();
 
-    /// <summary>Reads the certificates anew, for connections to come.</summary>
+    /// <summary>Reads the certificates again, for connections to come.</summary>
     public void Reload(TlsFiles? files, ILogger logger)
     {
         // Whether there is TLS at all is decided at the start.

@@ -6,15 +6,15 @@ using Xunit;
 
 namespace PgRaft.Consensus.Tests.Replicators;
 
-public sealed class BatchPacerTests
+public sealed class ReplicationBatcherTests
 {
     private const int LongMs = 60_000;
     private readonly ReplicationSettings _settings = new(1, 10 * LongMs, 100 * LongMs);
-    private readonly BatchPacer _pacer;
+    private readonly ReplicationBatcher _batcher;
 
-    public BatchPacerTests()
+    public ReplicationBatcherTests()
     {
-        _pacer = new BatchPacer(_settings);
+        _batcher = new ReplicationBatcher(_settings);
         _settings.SetBatchDelay(LongMs);
     }
 
@@ -39,11 +39,11 @@ public sealed class BatchPacerTests
     public void Without_entries_there_is_no_batch_and_nothing_to_wait_for()
     {
         Assert.False(AnsweredAfter(LongMs, answered: 64, queued: 0));
-        Assert.Equal(0, _pacer.WaitsUntil);
+        Assert.Equal(0, _batcher.WaitsUntil);
 
         // The first that comes begins the wait.
         Assert.False(Appended(65, LongMs + 1));
-        Assert.Equal((2 * LongMs) + 1, _pacer.WaitsUntil);
+        Assert.Equal((2 * LongMs) + 1, _batcher.WaitsUntil);
     }
 
     [Fact]
@@ -64,31 +64,33 @@ public sealed class BatchPacerTests
         _settings.SetBatchDelay(limitMs);
 
         Assert.False(AnsweredAfter(tookMs, answered: 10, queued: 2));
-        Assert.Equal(tookMs + expectedMs, _pacer.WaitsUntil);
+        Assert.Equal(tookMs + expectedMs, _batcher.WaitsUntil);
     }
 
     [Fact]
     public void While_a_batch_is_under_way_the_entries_of_many_gather()
     {
-        for (int i = 1; i < BatchPacer.Many; i++)
+        for (int i = 1; i < ReplicationBatcher.Many; i++)
         {
-            Assert.True(_pacer.Appended(i, 0, isUnderWay: true, isFar: false, i));
+            Assert.True(_batcher.Appended(i, 0, isInFlight: true, isFar: false, i));
         }
 
-        Assert.False(_pacer.WritersAreMany);
+        Assert.False(_batcher.WritersAreMany);
         Assert.False(
-            _pacer.Appended(BatchPacer.Many, 0, isUnderWay: true, isFar: false, BatchPacer.Many));
-        Assert.True(_pacer.WritersAreMany);
+            _batcher.Appended(
+                ReplicationBatcher.Many, 0, isInFlight: true, isFar: false,
+                ReplicationBatcher.Many));
+        Assert.True(_batcher.WritersAreMany);
     }
 
     private bool Appended(int last, int now) =>
-        _pacer.Appended(last, committedIndex: 10, isUnderWay: false, isFar: false, now);
+        _batcher.Appended(last, committedIndex: 10, isInFlight: false, isFar: false, now);
 
     // A batch left at 0, after which others came, and its writers are answered.
     private bool AnsweredAfter(int tookMs, int answered, int queued)
     {
-        _pacer.Began(0);
-        _pacer.Appended(answered + queued, 0, isUnderWay: true, isFar: false, 0);
-        return _pacer.Answered(answered, answered, answered + queued, tookMs);
+        _batcher.Began(0);
+        _batcher.Appended(answered + queued, 0, isInFlight: true, isFar: false, 0);
+        return _batcher.Answered(answered, answered, answered + queued, tookMs);
     }
 }

@@ -2,15 +2,15 @@
 // carries, a message and a sync on every member, and writers that were answered will usually write
 // again: with many clients, half of them are on their way while the others come.
 //
-// Why it is hard: nobody may come. So a batch waits only when writers are many and some wait
-// already; only until half of all who wait or were answered are there; and no longer than the last
-// batch took, or pgraft.max_batch_delay. Where a majority is far away, batches do not wait for
+// Why it is hard: no other writer may come. So a batch waits only when writers are many and some
+// wait already; only until half of all who wait or were answered are there; and no longer than the
+// last batch took, or pgraft.max_batch_delay. Where a majority is far away, batches do not wait for
 // answers: the next one leaves after that delay.
 // Threading: as the replicator. Failure: none.
 namespace PgRaft.Consensus.Replication;
 
 /// <summary>Decides when a batch begins.</summary>
-internal sealed class BatchPacer(ReplicationSettings settings)
+internal sealed class ReplicationBatcher(ReplicationSettings settings)
 {
     /// <summary>Fewer writers are not worth a pause: the timer may end it a millisecond
     /// late.</summary>
@@ -32,16 +32,16 @@ internal sealed class BatchPacer(ReplicationSettings settings)
     /// <summary>Whether an entry that was appended leaves now, with all before it.</summary>
     /// <param name="lastIndex">Of the log.</param>
     /// <param name="committedIndex">What comes after it waits.</param>
-    /// <param name="isUnderWay">Whether the writers of the last batch still wait.</param>
+    /// <param name="isInFlight">Whether the writers of the last batch still wait.</param>
     /// <param name="isFar">Whether no majority answers soon.</param>
     /// <param name="now">The time.</param>
     public bool Appended(
-        long lastIndex, long committedIndex, bool isUnderWay, bool isFar, long now)
+        long lastIndex, long committedIndex, bool isInFlight, bool isFar, long now)
     {
         _mostWaiting = Math.Max(_mostWaiting, lastIndex - committedIndex);
         WritersAreMany |= _mostWaiting >= Many;
         return !WritersAreMany
-            || (isUnderWay ? isFar && HasPaused(now) : IsComplete(lastIndex, now));
+            || (isInFlight ? isFar && HasPaused(now) : IsComplete(lastIndex, now));
     }
 
     /// <summary>A batch leaves.</summary>
