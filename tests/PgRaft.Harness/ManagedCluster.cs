@@ -3,12 +3,16 @@
 //
 // Threading: one test drives it. Failure: what does not happen in time throws with what was
 // awaited.
+using System.Diagnostics;
 using System.Globalization;
 
 namespace PgRaft.Harness;
 
 internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
 {
+    // Under load there may be no moment at which all standbys have everything.
+    private static readonly TimeSpan MostLag = TimeSpan.FromMilliseconds(500);
+
     public TestCluster Servers { get; } = servers;
 
     /// <summary>Starts it; returns when all follow the primary, which is node 1.</summary>
@@ -63,15 +67,57 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     public async Task FollowedAsync(TestServer primary, TimeSpan? deadline = null)
     {
         int others = Servers.Running().Count() - 1;
+        string? end = null;
+        var age = new Stopwatch();
         await Poll.UntilAsync(
             $"{others} standbys of node {primary.NodeId}",
-            () => primary.ScalarAsync<long>(
-                "SELECT count(*) FROM pg_stat_replication WHERE application_name LIKE 'pgraft_%' "
-                + "AND flush_lsn = pg_current_wal_flush_lsn() AND (sync_state = 'quorum' "
-                + "OR (SELECT mode FROM pgraft.failover) = 'async')"),
+            async () =>
+            {
+                if (end is null || age.Elapsed > MostLag)
+                {
+                    end = await primary.ScalarAsync<string>(
+                        "SELECT pg_current_wal_flush_lsn()::text");
+                    age.Restart();
+                }
+
+                return await primary.ScalarAsync<long>(
+                    """
+                    SELECT count(*) FROM pg_stat_replication WHERE application_name LIKE 'pgraft_%'
+                    AND flush_lsn BETWEEN $1::pg_lsn AND pg_current_wal_flush_lsn()
+                    AND (sync_state = 'quorum' OR (SELECT mode FROM pgraft.failover) = 'async')
+                    """,
+                    end);
+            },
             count => count == others,
             deadline);
     }
+
+    /// <summary>The primary, once all others follow it. It may change meanwhile.</summary>
+    public Task<TestServer> SettledAsync(TimeSpan? deadline = null) => Poll.UntilAsync(
+        "a primary that all others follow",
+        async () =>
+        {
+            var primary = await PrimaryAsync();
+            await FollowedAsync(primary, TimeSpan.FromSeconds(3));
+            return primary;
+        },
+        _ => true,
+        deadline);
+
+    /// <summary>Makes a server's member the Raft leader.</summary>
+    public Task MakeLeaderAsync(TestServer server) => Poll.UntilAsync(
+        $"node {server.NodeId} leads",
+        async () =>
+        {
+            var leader = await Servers.LeaderAsync();
+            if (leader != server)
+            {
+                await leader.ScalarAsync<bool>(
+                    "SELECT pgraft_transfer_leadership($1)", server.NodeId);
+            }
+
+            return leader == server;
+        });
 
     /// <summary>Keeps the servers' whole logs.</summary>
     public void SaveLogs(string directory)
@@ -116,11 +162,11 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
                 Servers, primary, id, copyOptions, placeOf?.Invoke(id));
             await SetUpAsync(standby, configure);
             await (walDiskOf(id)?.TakeWalOfAsync(standby) ?? Task.CompletedTask);
+
+            // Now: the checkpoints of many further copies would remove the WAL that it needs.
+            await standby.StartAsync();
         }
 
-        string members = string.Join(',', Servers.Servers.Select(s => string.Create(
-            CultureInfo.InvariantCulture, $"{s.NodeId}={s.Place.Address}:{s.RaftPort}")));
-        await Task.WhenAll(Servers.Servers.Skip(1).Select(s => s.StartAsync()));
         await primary.ExecuteAsync("SELECT pgraft_init()");
         foreach (var server in Servers.Servers.Skip(1))
         {

@@ -28,6 +28,9 @@ internal static class ServerProcesses
         return Statistics(pid) is not null;
     }
 
+    /// <summary>Whether a process has ended, even if it has not been waited for.</summary>
+    public static bool HasEnded(int pid) => Statistics(pid)?[StateField] is null or "Z";
+
     public static IReadOnlyList<int> ChildrenOf(int postmaster)
     {
         var parent = postmaster.ToString(CultureInfo.InvariantCulture);

@@ -154,6 +154,21 @@ public sealed partial class TestServer : IAsyncDisposable
         return result;
     }
 
+    /// <summary>The same, but a start that outlasts pg_ctl's waiting counts too: it may have a
+    /// large copy to complete.</summary>
+    internal async Task<CommandResult> TryLaunchAsync()
+    {
+        var result = await TryStartAsync();
+        if (!result.Output.Contains("did not start in time", StringComparison.Ordinal))
+        {
+            return result;
+        }
+
+        Postmaster = ReadPostmasterPid();
+        TestRun.Remember(Postmaster);
+        return result with { Status = 0 };
+    }
+
     public async Task StopAsync(string mode = "fast")
     {
         var postmaster = Postmaster;
