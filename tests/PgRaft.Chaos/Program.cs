@@ -14,8 +14,7 @@ try
     using var run = new TestRun();
     if (options.Pauses > 0)
     {
-        await PauseRun.RunAsync(options.Pauses, options.Output, Console.WriteLine);
-        return 0;
+        return await PauseRun.RunAsync(options.Pauses, options.Output, Console.WriteLine);
     }
 
     if (options.Database is not null)

@@ -1,25 +1,34 @@
 // Measures for how long no insert is acknowledged when the primary of a managed database is lost or
-// changed, many times over, and prints median and 95th percentile of each.
+// changed, many times over, and judges the figures. The limits are for an idle machine.
 //
 // A change returns what brings its server back. Threading: one task, beside the load. Failure: what
 // does not happen in time throws.
 using System.Diagnostics;
 using System.Globalization;
+using PgRaft.Chaos.Nodes;
 using PgRaft.Harness;
 
 namespace PgRaft.Chaos.Database;
 
-internal sealed class PauseRun(ManagedCluster cluster, InsertLoad load, int times)
+internal sealed class PauseRun(
+    ManagedCluster cluster, InsertLoad load, int times, Action<string> show)
 {
     private static readonly TimeSpan OneStandbyTime = TimeSpan.FromSeconds(60);
 
-    public static async Task RunAsync(int times, string output, Action<string> show)
+    // Longer than a permit lasts, and than failover_after.
+    private static readonly TimeSpan LeaderLostTime = TimeSpan.FromSeconds(5);
+    private readonly List<double> _workerEnds = [];
+    private int _roleChanges;
+    private int _missed;
+
+    /// <returns>0 when all limits are kept, else 1.</returns>
+    public static async Task<int> RunAsync(int times, string output, Action<string> show)
     {
         await using var cluster = await ManagedCluster.StartAsync();
         await using var load = await InsertLoad.StartAsync(cluster);
         try
         {
-            await new PauseRun(cluster, load, times).MeasureAllAsync(show);
+            return await new PauseRun(cluster, load, times, show).MeasureAllAsync();
         }
         catch
         {
@@ -28,20 +37,34 @@ internal sealed class PauseRun(ManagedCluster cluster, InsertLoad load, int time
         }
     }
 
-    private async Task MeasureAllAsync(Action<string> show)
+    private async Task<int> MeasureAllAsync()
     {
-        await MeasureAsync("all processes of the primary killed", KillAsync, show);
-        await MeasureAsync("only its postmaster killed", KillPostmasterAsync, show);
-        await MeasureAsync("planned switchover", SwitchOverAsync, show);
-        await MeasureAsync("the Raft leader, another server, killed", KillLeaderAsync, show);
-        await cluster.Servers[1].ExecuteAsync(
+        await MeasureAsync("all processes of the primary killed", KillAsync, new(4.5, 5.5));
+        await MeasureAsync("only its postmaster killed", KillPostmasterAsync, new(1.5, 2.5));
+        Report("until its worker has ended", new TimeLimits(Longest: 1).Judge(_workerEnds));
+        await MeasureAsync("planned switchover", SwitchOverAsync, new(0.5, 1));
+        await MeasureAsync(
+            "the Raft leader, another server, killed",
+            primary => LoseLeaderAsync(primary, KillAsync), new(Longest: 1.5));
+        await MeasureAsync(
+            "the Raft leader, another server, frozen",
+            primary => LoseLeaderAsync(primary, FreezeAsync), new(Longest: 1.5));
+        Report("changes of roles in these two", ($"{_roleChanges}", _roleChanges == 0));
+        await (await cluster.SettledAsync()).ExecuteAsync(
             "SELECT pgraft_configure_failover(failover_after => '1 s')");
-        await MeasureAsync("as the first, with failover_after = 1 s", KillAsync, show);
-        await MeasureOneStandbyAsync(show);
+        await MeasureAsync("as the first, with failover_after = 1 s", KillAsync, new(2.5, 3.5));
+        await MeasureOneStandbyAsync();
+        return _missed == 0 ? 0 : 1;
+    }
+
+    private void Report(string what, (string Text, bool IsMet) result)
+    {
+        _missed += result.IsMet ? 0 : 1;
+        show($"{what}: {result.Text}{(result.IsMet ? "" : ": MISSED")}");
     }
 
     // A second one would hide that the first has not been sent its WAL.
-    private async Task MeasureOneStandbyAsync(Action<string> show)
+    private async Task MeasureOneStandbyAsync()
     {
         var primary = await cluster.PrimaryAsync();
         await cluster.FollowedAsync(primary);
@@ -61,14 +84,24 @@ internal sealed class PauseRun(ManagedCluster cluster, InsertLoad load, int time
         return primary.StartAsync;
     }
 
-    private static Task<Func<Task>> KillPostmasterAsync(TestServer primary)
+    private static async Task<Func<Task>> FreezeAsync(TestServer server)
     {
+        var frozen = await ChaosNode.FreezeAllAsync(server);
+        return () => ChaosNode.ThawAsync(frozen);
+    }
+
+    private async Task<Func<Task>> KillPostmasterAsync(TestServer primary)
+    {
+        int worker = primary.WorkerPid;
+        var waited = Stopwatch.StartNew();
         ServerProcesses.Kill(primary.Postmaster);
-        return Task.FromResult(async () =>
+        await Poll.UntilAsync("the worker has ended", () => ServerProcesses.HasEnded(worker));
+        _workerEnds.Add(waited.Elapsed.TotalSeconds);
+        return async () =>
         {
             await primary.KillAsync();
             await primary.StartAsync();
-        });
+        };
     }
 
     private async Task<Func<Task>> SwitchOverAsync(TestServer primary)
@@ -79,24 +112,26 @@ internal sealed class PauseRun(ManagedCluster cluster, InsertLoad load, int time
         return () => Task.CompletedTask;
     }
 
-    private async Task<Func<Task>> KillLeaderAsync(TestServer primary)
+    private async Task<Func<Task>> LoseLeaderAsync(
+        TestServer primary, Func<TestServer, Task<Func<Task>>> lose)
     {
-        var leader = await cluster.Servers.LeaderAsync();
-        if (leader == primary)
+        const string Epoch = "SELECT epoch FROM pgraft.failover";
+        var leader = cluster.Servers.Servers.First(s => s != primary);
+        await cluster.MakeLeaderAsync(leader);
+        await load.GoesOnAsync(200);
+        long epoch = await primary.ScalarAsync<long>(Epoch);
+        var heal = await lose(leader);
+        await Task.Delay(LeaderLostTime);
+        return async () =>
         {
-            leader = cluster.Servers.Servers.First(s => s != primary);
-            await primary.ExecuteAsync(FormattableString.Invariant(
-                $"SELECT pgraft_transfer_leadership({leader.NodeId})"));
-            await load.GoesOnAsync(200);
-        }
-
-        var heal = await KillAsync(leader);
-        await cluster.Servers.LeaderAsync();
-        return heal;
+            await heal();
+            var now = await cluster.SettledAsync();
+            _roleChanges += await now.ScalarAsync<long>(Epoch) == epoch ? 0 : 1;
+        };
     }
 
     private async Task MeasureAsync(
-        string what, Func<TestServer, Task<Func<Task>>> change, Action<string> show)
+        string what, Func<TestServer, Task<Func<Task>>> change, TimeLimits limits)
     {
         var pauses = new List<double>();
         for (int i = 0; i < times; i++)
@@ -110,11 +145,6 @@ internal sealed class PauseRun(ManagedCluster cluster, InsertLoad load, int time
             await heal();
         }
 
-        pauses.Sort();
-        show(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{what}: median {pauses[times / 2]:F2} s, "
-                + $"95 % {pauses[(int)Math.Ceiling(times * 0.95) - 1]:F2} s, "
-                + $"longest {pauses[^1]:F2} s of {times}"));
+        Report(what, limits.Judge(pauses));
     }
 }

@@ -78,11 +78,17 @@ internal sealed class ChaosNode
             return worker;
         }
 
+        return await FreezeAllAsync(Server);
+    }
+
+    /// <summary>Sends SIGSTOP to every process of any server; returns the processes.</summary>
+    public static async Task<IReadOnlyList<int>> FreezeAllAsync(TestServer server)
+    {
         // The postmaster first, so that it makes no child that goes on.
-        await SignalAsync("-STOP", [Server.Postmaster]);
-        var children = ServerProcesses.ChildrenOf(Server.Postmaster);
+        await SignalAsync("-STOP", [server.Postmaster]);
+        var children = ServerProcesses.ChildrenOf(server.Postmaster);
         await SignalAsync("-STOP", children);
-        return [Server.Postmaster, .. children];
+        return [server.Postmaster, .. children];
     }
 
     /// <summary>Thaws what was frozen; a process that is gone meanwhile is left out.</summary>
