@@ -2,6 +2,7 @@
 // that is unknown or has a bad value is an ArgumentException that lists what there is.
 
 using System.Globalization;
+using PgRaft.Chaos.Database;
 using PgRaft.Chaos.Faults;
 using PgRaft.Harness;
 
@@ -23,6 +24,9 @@ internal sealed record ChaosOptions
 
     /// <summary>Kinds of faults to choose from.</summary>
     public IReadOnlyList<string> Faults { get; init; } = FaultCatalog.Kinds;
+
+    /// <summary>No kinds were named. A database has other ones than the key-value store.</summary>
+    public bool HasAllFaults => ReferenceEquals(Faults, FaultCatalog.Kinds);
 
     /// <summary>The negative control: reads ask the member's own state and are recorded as if
     /// they had asked the cluster.</summary>
@@ -60,7 +64,7 @@ internal sealed record ChaosOptions
     {
         get
         {
-            string faults = Faults.Count == FaultCatalog.Kinds.Count
+            string faults = HasAllFaults
                 ? ""
                 : $"--faults {string.Join(',', Faults)}";
             string database = Database is null ? "" : $" --database {Database}";
@@ -91,6 +95,7 @@ internal sealed record ChaosOptions
             }
         }
 
+        options.CheckFaults();
         return options;
     }
 
@@ -113,7 +118,7 @@ internal sealed record ChaosOptions
             "--seconds" => this with { Seconds = Number(name, value, 1, 86_400) },
             "--seed" => this with { Seed = Number(name, value, 0, int.MaxValue) },
             "--nodes" => this with { Nodes = Number(name, value, 3, 9) },
-            "--faults" => this with { Faults = Kinds(value) },
+            "--faults" => this with { Faults = value.Split(',') },
             "--database" => this with { Database = Mode(value) },
             "--pauses" => this with { Pauses = Number(name, value, 1, 1000) },
             "--output" => this with { Output = Path.GetFullPath(value) },
@@ -134,13 +139,13 @@ internal sealed record ChaosOptions
             : throw new ArgumentException($"{name} is a number from {lowest} to {highest}");
     }
 
-    private static string[] Kinds(string value)
+    private void CheckFaults()
     {
-        var kinds = value.Split(',', StringSplitOptions.RemoveEmptyEntries);
-        var unknown = kinds.Except(FaultCatalog.Kinds).FirstOrDefault();
-        return unknown is null && kinds.Length > 0
-            ? kinds
-            : throw new ArgumentException(
-                $"no fault '{unknown}'; there are {string.Join(", ", FaultCatalog.Kinds)}");
+        var known = Database is null ? FaultCatalog.Kinds : DatabaseFaults.Kinds;
+        if (!HasAllFaults && Faults.Except(known).FirstOrDefault() is { } unknown)
+        {
+            throw new ArgumentException(
+                $"no fault '{unknown}'; there are {string.Join(", ", known)}");
+        }
     }
 }

@@ -1,11 +1,12 @@
 // Clients that insert rows one after another and move money between accounts with each, and go to
 // the next server when a connection breaks. They remember which rows were acknowledged, and when.
+// Each has two accounts of its own, so that their commits are in flight together. Each transaction
+// also reads whether the one that was acknowledged last, to any client, is there.
 //
 // Threading: one task a client; the figures may be read at any time. Failure: what a client is told
 // other than that its connection is lost, or that this is not the primary, is kept for the test.
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Globalization;
 using Npgsql;
 
 namespace PgRaft.Harness;
@@ -17,6 +18,9 @@ internal sealed class InsertLoad : IAsyncDisposable
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentQueue<Insert> _acknowledged = new();
     private readonly ConcurrentQueue<string> _errors = new();
+    private readonly ConcurrentDictionary<string, bool> _states = new();
+    private readonly ConcurrentQueue<(Insert, Insert)> _staleReads = new();
+    private volatile Insert? _latest;
     private Task _running = Task.CompletedTask;
 
     private InsertLoad(ManagedCluster cluster) => _cluster = cluster;
@@ -26,6 +30,17 @@ internal sealed class InsertLoad : IAsyncDisposable
     /// <summary>Errors that a client could not have mended by connecting again.</summary>
     public IReadOnlyCollection<string> Errors => _errors;
 
+    /// <summary>The SQLSTATEs of all errors but those of the search for the primary: 57P03 while
+    /// connecting, and what a standby tells a new session, 25006 or a conflict with recovery.
+    /// </summary>
+    public IEnumerable<string> ErrorStates => _states.Keys;
+
+    public IEnumerable<Insert> Inserts => _acknowledged;
+
+    /// <summary>Transactions that did not see one that was acknowledged before they were sent.
+    /// </summary>
+    public IEnumerable<(Insert Reader, Insert Missed)> StaleReads => _staleReads;
+
     public static async Task<InsertLoad> StartAsync(ManagedCluster cluster, int clients = 4)
     {
         var load = new InsertLoad(cluster);
@@ -33,7 +48,8 @@ internal sealed class InsertLoad : IAsyncDisposable
         await primary.ExecuteAsync(
             "CREATE TABLE load (client int, number int); "
                 + "CREATE TABLE accounts AS "
-                + "SELECT id, 0 AS balance FROM generate_series(1, 10) id");
+                + "SELECT id, 0 AS balance, 0 AS last_number "
+                + $"FROM generate_series(-{clients}, {clients}) id");
         load._running = Task.WhenAll(
             Enumerable.Range(1, clients).Select(id => Task.Run(() => load.InsertAsync(id))));
         await load.GoesOnAsync();
@@ -68,7 +84,7 @@ internal sealed class InsertLoad : IAsyncDisposable
     /// acknowledged one of a later epoch.</summary>
     public IReadOnlyList<string> Overlaps()
     {
-        var turns = _acknowledged.GroupBy(a => (a.Epoch, a.Server))
+        var turns = _acknowledged.GroupBy(a => a.Turn)
             .Select(g => (g.Key.Epoch, g.Key.Server, Last: g.Max(a => a.SentAt),
                 First: g.Min(a => a.At)))
             .ToArray();
@@ -86,27 +102,60 @@ internal sealed class InsertLoad : IAsyncDisposable
     public static Task<long> TotalOnAsync(TestServer server) =>
         server.ScalarAsync<long>("SELECT sum(balance) FROM accounts");
 
-    /// <summary>Acknowledged rows that a server does not have.</summary>
-    public async Task<IReadOnlyList<string>> LostOnAsync(TestServer server)
+    /// <summary>Acknowledged rows that a server does not have. A standby gets time to replay them.
+    /// </summary>
+    public async Task<IReadOnlyList<Insert>> LostOnAsync(TestServer server)
     {
-        Insert[] acknowledged = [.. _acknowledged];
-        var there = await RowsOnAsync(server);
-        return [.. acknowledged
-            .Where(a => !there.Contains(FormattableString.Invariant($"{a.Client}|{a.Number}")))
-            .Select(a => a.ToString())];
+        Insert[] missing = [.. _acknowledged];
+        bool isStandby = await server.ScalarAsync<bool>("SELECT pg_is_in_recovery()");
+        var waited = Stopwatch.StartNew();
+        do
+        {
+            var there = await RowsOnAsync(server);
+            missing = [.. missing.Where(a => long.IsEvenInteger(
+                there.GetValueOrDefault((a.Client, a.Number / 64)) >> (a.Number % 64)))];
+        }
+        while (isStandby && missing.Length > 0 && waited.Elapsed < Poll.DefaultDeadline);
+
+        return missing;
     }
 
     /// <summary>Waits until a standby has replayed all rows that the primary has now.</summary>
-    public static async Task HasRowsOfAsync(TestServer standby, TestServer primary)
+    public static Task HasRowsOfAsync(TestServer standby, TestServer primary) =>
+        HaveRowsOfAsync([standby], primary);
+
+    public static async Task HaveRowsOfAsync(IEnumerable<TestServer> servers, TestServer primary)
     {
         var expected = await RowsOnAsync(primary);
-        await Poll.UntilAsync(
-            $"node {standby.NodeId} has all rows of node {primary.NodeId}",
-            async () => expected.IsSubsetOf(await RowsOnAsync(standby)));
+        foreach (var standby in servers.Where(s => s != primary))
+        {
+            await Poll.UntilAsync(
+                $"node {standby.NodeId} has all rows of node {primary.NodeId}",
+                async () => await RowsOnAsync(standby) is var there
+                    && expected.All(e => (e.Value & ~there.GetValueOrDefault(e.Key)) == 0));
+        }
     }
 
-    private static async Task<HashSet<string>> RowsOnAsync(TestServer server) =>
-        (await server.RowsAsync("SELECT client, number FROM load")).ToHashSet();
+    // A bit for each row: an hour makes millions of them.
+    private static async Task<Dictionary<(int Client, int Word), long>> RowsOnAsync(
+        TestServer server)
+    {
+        await using var connection = await server.OpenAsync();
+        await connection.ExecuteAsync(
+            "SET work_mem = '64MB'; SET enable_sort = off; SET jit = off; "
+                + "SET max_parallel_workers_per_gather = 0");
+        await using var command = new NpgsqlCommand(
+            "SELECT client, number / 64, bit_or(1::bigint << number % 64) FROM load GROUP BY 1, 2",
+            connection);
+        await using var reader = await command.ExecuteReaderAsync();
+        var rows = new Dictionary<(int, int), long>();
+        while (await reader.ReadAsync())
+        {
+            rows[(reader.GetInt32(0), reader.GetInt32(1))] = reader.GetInt64(2);
+        }
+
+        return rows;
+    }
 
     public async ValueTask DisposeAsync()
     {
@@ -120,6 +169,7 @@ internal sealed class InsertLoad : IAsyncDisposable
         for (int turn = client; !_stopping.IsCancellationRequested; turn++)
         {
             var servers = _cluster.Servers.Servers;
+            int before = number;
             try
             {
                 var server = servers[turn % servers.Count];
@@ -129,26 +179,12 @@ internal sealed class InsertLoad : IAsyncDisposable
                 await using var connection = await TestServer.OpenAsync(settings.ConnectionString);
                 while (!_stopping.IsCancellationRequested)
                 {
-                    number++;
-                    long sent = Stopwatch.GetTimestamp();
-                    string epoch = await connection.ScalarAsync<string>(
-                        FormattableString.Invariant(
-                            $"""
-                            WITH moved AS (UPDATE accounts
-                                SET balance = balance + CASE id WHEN {client} THEN 1 ELSE -1 END
-                                WHERE id IN ({client}, 10))
-                            INSERT INTO load VALUES ({client}, {number})
-                                RETURNING split_part(current_setting('pgraft.role'), ':', 1)
-                            """));
-                    _acknowledged.Enqueue(new Insert(
-                        client, number, server.NodeId,
-                        int.Parse(epoch, CultureInfo.InvariantCulture), sent,
-                        Stopwatch.GetTimestamp()));
+                    await CommitAsync(connection, server.NodeId, client, ++number);
                 }
             }
-            catch (PostgresException e) when (!IsForAnotherServer(e))
+            catch (PostgresException e)
             {
-                _errors.Enqueue($"{e.SqlState} {e.MessageText}");
+                Remember(e, statements: number - before);
             }
             catch (Exception e) when (e is NpgsqlException or TimeoutException or IOException
                 or InvalidOperationException)
@@ -158,22 +194,49 @@ internal sealed class InsertLoad : IAsyncDisposable
         }
     }
 
+    // The accounts are locked in order: a session that the client has given up may still run.
+    private async Task CommitAsync(NpgsqlConnection connection, int nodeId, int client, int number)
+    {
+        var latest = _latest;
+        long sent = Stopwatch.GetTimestamp();
+        long[] answer = await connection.ScalarAsync<long[]>(
+            """
+            WITH moved AS (UPDATE accounts
+                SET balance = balance + id / $1, last_number = greatest(last_number, $2)
+                WHERE id = ANY (ARRAY(
+                    SELECT id FROM accounts WHERE abs(id) = $1 ORDER BY id FOR UPDATE)))
+            INSERT INTO load VALUES ($1, $2) RETURNING ARRAY[
+                split_part(current_setting('pgraft.role'), ':', 1)::bigint,
+                (pg_current_wal_insert_lsn() - '0/0')::bigint,
+                (SELECT last_number FROM accounts WHERE id = $3)]
+            """,
+            client, number, latest?.Client ?? client);
+        var insert = new Insert(
+            client, number, nodeId, (int)answer[0], answer[1], sent, Stopwatch.GetTimestamp());
+        _acknowledged.Enqueue(insert);
+        _latest = insert;
+        if (latest is not null && answer[2] < latest.Number)
+        {
+            _staleReads.Enqueue((insert, latest));
+        }
+    }
+
+    private void Remember(PostgresException e, int statements)
+    {
+        if ((e.SqlState, statements) is not (("57P03", 0) or ("25006", 1) or ("40001", <= 1)))
+        {
+            _states[e.SqlState] = true;
+        }
+
+        if (!IsForAnotherServer(e))
+        {
+            _errors.Enqueue($"{e.SqlState} {e.MessageText}");
+        }
+    }
+
     // The server ends the session or the statement, cannot take it, reads only, has to go on
     // replaying, or has no room.
     private static bool IsForAnotherServer(PostgresException e) =>
         e.SqlState.StartsWith("57", StringComparison.Ordinal)
         || e.SqlState is "25006" or "40001" or "53100";
-
-    private sealed record Insert(
-        int Client, int Number, int Server, int Epoch, long SentAt, long At)
-    {
-        public override string ToString() => string.Create(
-            CultureInfo.InvariantCulture,
-            $"row {Number} of client {Client}, by node {Server} in epoch {Epoch}, "
-                + $"{TimeOf(SentAt)} to {TimeOf(At)}");
-
-        private static string TimeOf(long moment) =>
-            (DateTime.UtcNow - Stopwatch.GetElapsedTime(moment)).ToString(
-                "HH:mm:ss.fff", CultureInfo.InvariantCulture);
-    }
 }

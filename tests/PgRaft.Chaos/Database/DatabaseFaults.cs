@@ -3,6 +3,7 @@
 //
 // Threading: one task. Failure: a server that cannot be started again throws.
 using System.Globalization;
+using PgRaft.Chaos.Faults;
 using PgRaft.Chaos.Network;
 using PgRaft.Harness;
 
@@ -12,61 +13,100 @@ namespace PgRaft.Chaos.Database;
 /// <param name="network">Null = no partitions.</param>
 /// <param name="disks">By node; null = disks do not hang.</param>
 /// <param name="walDisks">By node; null = disks do not run full.</param>
-/// <param name="seed">Of what happens, and when.</param>
-internal sealed class DatabaseFaults(
+/// <param name="options">The kinds, and the seed of what happens and when.</param>
+internal sealed partial class DatabaseFaults(
     ManagedCluster cluster, NodeNetwork? network, IReadOnlyList<Preload?> disks,
-    IReadOnlyList<SmallDisk?> walDisks, int seed)
+    IReadOnlyList<SmallDisk?> walDisks, ChaosOptions options)
 {
+    private static readonly (string Name, Func<DatabaseFaults, TestServer, Task> Run)[] All =
+    [
+        ("kill-server", (f, s) => f.KillAsync(s)),
+        ("kill-postmaster", (f, s) => f.KillPostmasterAsync(s)),
+        ("kill-worker", (_, s) => KillWorkerAsync(s)),
+        ("kill-backend", (f, s) => f.KillBackendAsync(s)),
+        ("kill-all", (f, _) => f.KillAllAsync()),
+        ("kill-twice", (f, s) => f.KillTwiceAsync(s)),
+        ("stop", (f, s) => f.StopAsync(s)),
+        ("freeze-server", (f, s) => f.FreezeAsync([s.Postmaster, .. ChildrenOf(s)])),
+        ("freeze-worker", (f, s) => f.FreezeAsync([s.WorkerPid])),
+        ("freeze-replication", (f, s) => f.FreezeReplicationAsync(s)),
+        ("promote-by-hand", (_, s) => PromoteAsync(s)),
+        ("kill-in-failover", (f, _) => f.KillInFailoverAsync()),
+        ("hang-disk", (f, s) => f.HangDiskAsync(s)),
+        ("fill-disk", (f, s) => f.FillDiskAsync(s)),
+        ("pause-replay", (f, s) => f.PauseReplayAsync(s)),
+        ("switchover", (f, s) => f.SwitchOverAsync(s)),
+        ("cancel", (_, s) => EndSessionsAsync(s, "cancel")),
+        ("terminate", (_, s) => EndSessionsAsync(s, "terminate")),
+        ("cut-off", (f, s) => f.CutOffAsync(s, companions: 0)),
+        ("partition", (f, s) => f.PartitionAsync(s)),
+        ("one-way-cut", (f, s) => f.CutOneWayAsync(s)),
+        ("bridge-node", (f, s) => f.BridgeAsync(s)),
+        ("slow-node", (f, s) => f.SlowNodeAsync(s)),
+        ("slow-replication", (f, s) => f.SlowReplicationAsync(s)),
+        ("slow-network", (f, _) => f.SlowNetworkAsync()),
+        ("transfer", (f, _) => f.TransferAsync()),
+        ("replace-member", (f, s) => f.ReplaceAsync(s)),
+        ("flip-log", (f, s) => f.DamageAsync(s, FlippedLog.Apply)),
+        ("cut-log", (f, s) => f.DamageAsync(s, CutLog.Apply)),
+        ("flip-term", (f, s) => f.DamageAsync(s, FlippedTerm.Apply)),
+        ("flip-snapshot", (f, s) => f.DamageAsync(s, FlippedSnapshot.Apply)),
+        ("torn-log", (f, s) => f.TearLogAsync(s)),
+    ];
+
     // Of a failover, by what a standby that lives sees of it.
     private static readonly string[] Steps =
         ["phase = 'vacant'", "phase = 'promoting'", "phase = 'running'"];
 
     private static readonly TimeSpan StepLimit = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan StartLimit = TimeSpan.FromSeconds(90);
+    private static readonly TimeSpan StartLimit = TimeSpan.FromSeconds(180);
     private const int ShortestMs = 200;
     private const int LongestMs = 9000;
 
     // Of the room on a disk: one that has less is nearly full.
     private const int MostLeft = 100 << 20;
-    private readonly Random _random = new(seed);
+    private readonly Random _random = new(options.Seed);
     private readonly SortedDictionary<string, int> _counts = [];
+    private bool _hadNoEffect;
+
+    public static IReadOnlyList<string> Kinds { get; } = [.. All.Select(f => f.Name)];
 
     /// <summary>How often each was injected.</summary>
     public string Counts => string.Join(", ", _counts.Select(c => $"{c.Key} {c.Value}"));
 
     /// <summary>Injects one and heals it.</summary>
-    /// <returns>What it was.</returns>
-    public async Task<string> InjectAsync()
+    /// <param name="show">Is told what it is, as it begins.</param>
+    public async Task InjectAsync(Action<string> show)
     {
-        (string Name, Func<TestServer, Task> Run)[] all =
-        [
-            ("kill-server", KillAsync), ("kill-postmaster", KillPostmasterAsync),
-            ("kill-worker", KillWorkerAsync), ("kill-backend", KillBackendAsync),
-            ("kill-all", KillAllAsync), ("kill-twice", KillTwiceAsync), ("stop", StopAsync),
-            ("freeze-server", s => FreezeAsync([s.Postmaster, .. ChildrenOf(s)])),
-            ("freeze-worker", s => FreezeAsync([s.WorkerPid])),
-            ("freeze-replication", FreezeReplicationAsync), ("promote-by-hand", PromoteAsync),
-            ("kill-in-failover", _ => KillInFailoverAsync()),
-            ("hang-disk", HangDiskAsync), ("fill-disk", FillDiskAsync),
-            ("pause-replay", PauseReplayAsync),
-            ("switchover", SwitchOverAsync), ("cancel", s => EndSessionsAsync(s, "cancel")),
-            ("terminate", s => EndSessionsAsync(s, "terminate")), ("cut-off", CutOffAsync),
-        ];
-        var usable = all.Where(f => (f.Name != "cut-off" || network is not null)
-            && (f.Name != "hang-disk" || disks.All(d => d is not null))
-            && (f.Name != "fill-disk" || walDisks.All(d => d is not null))).ToArray();
+        var usable = All.Where(f => IsPossible(f.Name)
+            && (options.HasAllFaults || options.Faults.Contains(f.Name))).ToArray();
+        if (usable.Length == 0)
+        {
+            throw new ArgumentException("none of these faults is possible on this machine");
+        }
+
         var (name, run) = usable[_random.Next(usable.Length)];
 
         // Half of them hit the primary.
         var servers = cluster.Servers.Servers;
         var target = _random.Next(2) == 0
-            ? await cluster.PrimaryAsync(TimeSpan.FromSeconds(60))
+            ? await cluster.PrimaryAsync(StartLimit)
             : servers[_random.Next(servers.Count)];
-        await run(target);
+        show($"{DateTime.UtcNow:HH:mm:ss.f}  {name}: node {target.NodeId}");
+        _hadNoEffect = false;
+        await run(this, target);
+        name += _hadNoEffect ? " (without effect)" : "";
         _counts[name] = _counts.GetValueOrDefault(name) + 1;
         await Task.Delay(_random.Next(2000));
-        return string.Create(CultureInfo.InvariantCulture, $"{name}: node {target.NodeId}");
     }
+
+    private bool IsPossible(string kind) => kind switch
+    {
+        "hang-disk" => disks.All(d => d is not null),
+        "fill-disk" => walDisks.All(d => d is not null),
+        "cut-off" or "slow-replication" => network is not null,
+        _ => network is not null || !FaultCatalog.NetworkKinds.Contains(kind),
+    };
 
     private static IReadOnlyList<int> ChildrenOf(TestServer server) =>
         ServerProcesses.ChildrenOf(server.Postmaster);
@@ -74,7 +114,7 @@ internal sealed class DatabaseFaults(
     private Task PauseAsync() => Task.Delay(_random.Next(ShortestMs, LongestMs));
 
     private static Task StartAsync(TestServer server) => Poll.UntilAsync(
-        $"the server of node {server.NodeId} starts", () => server.TryStartAsync(),
+        $"the server of node {server.NodeId} starts", () => server.TryLaunchAsync(),
         result => result.Status == 0, StartLimit);
 
     private async Task KillAsync(TestServer server)
@@ -103,16 +143,18 @@ internal sealed class DatabaseFaults(
         await StartAsync(server);
     }
 
-    // One of the two that replace the primary, at a step of that.
+    // One of those that replace the primary, at a step of that.
     private async Task KillInFailoverAsync()
     {
-        var primary = await cluster.PrimaryAsync(TimeSpan.FromSeconds(60));
-        await cluster.FollowedAsync(primary, TimeSpan.FromSeconds(60));
+        var primary = await cluster.SettledAsync(StartLimit);
         var others = cluster.Servers.Servers.Where(s => s != primary)
             .OrderBy(_ => _random.Next()).ToArray();
         string step = Steps[_random.Next(Steps.Length)];
-        await using var witness = await others[0].OpenAsync();
-        long epoch = await witness.ScalarAsync<long>("SELECT epoch FROM pgraft.failover");
+        long epoch = await Poll.UntilAsync(
+            "the epoch", () => primary.ScalarAsync<long>("SELECT epoch FROM pgraft.failover"),
+            _ => true, StartLimit);
+        await using var witness = await Poll.UntilAsync(
+            "a session on a standby", () => others[0].OpenAsync(), _ => true, StartLimit);
         await primary.KillAsync();
         await SeenAsync(witness, FormattableString.Invariant($"epoch > {epoch} AND {step}"));
         var second = others[_random.Next(others.Length)];
@@ -165,7 +207,7 @@ internal sealed class DatabaseFaults(
         {
             return ServerProcesses.Exists(server.Postmaster)
                 ? await server.ScalarAsync<int>("SELECT 1") == 1
-                : (await server.TryStartAsync()).Status == 0;
+                : (await server.TryLaunchAsync()).Status == 0;
         }
         catch (Exception e) when (e is Npgsql.NpgsqlException or TimeoutException)
         {
@@ -180,7 +222,7 @@ internal sealed class DatabaseFaults(
         await TryAsync(server, "SELECT pg_wal_replay_resume()");
     }
 
-    private async Task KillAllAsync(TestServer server)
+    private async Task KillAllAsync()
     {
         var servers = cluster.Servers.Servers;
         await Task.WhenAll(servers.Select(s => s.KillAsync()));
@@ -189,7 +231,7 @@ internal sealed class DatabaseFaults(
 
     // PostgreSQL 15 never ends where it is told to during the recovery from a crash: it waits for
     // its checkpointer, which nobody has told.
-    private async Task StopAsync(TestServer server)
+    private static async Task ShutDownAsync(TestServer server)
     {
         try
         {
@@ -199,7 +241,11 @@ internal sealed class DatabaseFaults(
         {
             await server.KillAsync();
         }
+    }
 
+    private async Task StopAsync(TestServer server)
+    {
+        await ShutDownAsync(server);
         await PauseAsync();
         await StartAsync(server);
     }
@@ -220,7 +266,12 @@ internal sealed class DatabaseFaults(
     {
         int[] children = [.. ChildrenOf(server).Where(
             pid => !TitleOf(pid).Contains("startup", StringComparison.Ordinal))];
-        ServerProcesses.Kill(children[_random.Next(children.Length)]);
+        _hadNoEffect = children.Length == 0;
+        if (!_hadNoEffect)
+        {
+            ServerProcesses.Kill(children[_random.Next(children.Length)]);
+        }
+
         return Task.CompletedTask;
     }
 
@@ -261,17 +312,6 @@ internal sealed class DatabaseFaults(
         server,
         $"SELECT pg_{how}_backend(pid) FROM pg_stat_activity "
             + "WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()");
-
-    private async Task CutOffAsync(TestServer server)
-    {
-        var rules = cluster.Servers.Servers.Where(s => s != server).Select(s =>
-            $"-A INPUT -s {s.Place.Address} -j DROP\n-A OUTPUT -d {s.Place.Address} -j DROP\n");
-        await network!.SetRulesAsync(server.NodeId - 1, RulesWith(string.Concat(rules)));
-        await PauseAsync();
-        await network.SetRulesAsync(server.NodeId - 1, RulesWith(""));
-    }
-
-    private static string RulesWith(string filter) => $"*filter\n{filter}COMMIT\n*nat\nCOMMIT\n";
 
     // Refused where it makes no sense, or lost with the session.
     private static async Task TryAsync(TestServer server, string sql)

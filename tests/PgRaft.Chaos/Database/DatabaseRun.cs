@@ -1,9 +1,9 @@
-// Chaos for a database that pgraft keeps available: clients insert and move money all the time, and
-// faults are injected one after another. After each stretch everything is healed; then there must
-// be a primary that takes writes, every member must follow it, and nothing that was acknowledged
-// may be missing on any.
+// Chaos for a database that pgraft keeps available: clients insert, move money and read all the
+// time, and faults are injected one after another. After each stretch everything is healed; then
+// there must be a primary that takes writes, every member must follow it, and nothing that was
+// acknowledged may be missing on any, except what async may lose.
 //
-// Threading: one run a process. Failure: what is wrong is printed, with the servers' logs in the
+// Threading: one run a process. Failure: what is wrong is printed, with the servers' logs below the
 // output directory; the first violation ends the run.
 using System.Globalization;
 using PgRaft.Chaos.Network;
@@ -17,11 +17,16 @@ internal sealed class DatabaseRun(
     private const int FaultsInStretch = 6;
     private const int MostShown = 10;
     private const string WalDiskSize = "512m";
-    private static readonly TimeSpan HealLimit = TimeSpan.FromSeconds(90);
+    private static readonly TimeSpan HealLimit = TimeSpan.FromSeconds(180);
     private readonly List<string> _violations = [];
     private int _acknowledged;
     private int _lost;
+    private int _reads;
+    private long _maxLagBytes;
+    private IReadOnlyList<Loss> _losses = [];
     private TimeSpan _longestPause;
+
+    private bool IsAsync => options.Database == "async";
 
     /// <returns>0 when all is well, 1 when a promise was broken.</returns>
     public static async Task<int> RunAsync(ChaosOptions options, Action<string> show)
@@ -45,7 +50,7 @@ internal sealed class DatabaseRun(
             $"SELECT pgraft_configure_failover('{options.Database}')");
         var run = new DatabaseRun(
             options, cluster,
-            new DatabaseFaults(cluster, network, disks, walDisks, options.Seed), show);
+            new DatabaseFaults(cluster, network, disks, walDisks, options), show);
         await run.AllStretchesAsync();
         return run.Report();
     }
@@ -53,6 +58,9 @@ internal sealed class DatabaseRun(
     // Without syncs none can hang. Recycled WAL takes little of a disk that is to run full.
     private static void UseDisk(TestServer server, Preload? disk)
     {
+        // A WAL receiver whose connection is lost while it logs in would wait for two hours.
+        server.Settings["pgraft.replication_conninfo"] =
+            $"'user={TestRun.SuperUser} keepalives_idle=5 keepalives_interval=2'";
         server.Settings["max_wal_size"] = "96MB";
         if (disk is not null)
         {
@@ -65,6 +73,12 @@ internal sealed class DatabaseRun(
     {
         var end = DateTime.UtcNow.AddSeconds(options.Seconds);
         await using var load = await InsertLoad.StartAsync(cluster, clients: 6);
+        var first = await cluster.SettledAsync(HealLimit);
+        await InsertLoad.HaveRowsOfAsync(cluster.Servers.Servers, first);
+        _maxLagBytes = await first.ScalarAsync<long>("SELECT max_lag_bytes FROM pgraft.failover");
+        await using var readers = new AccountReaders(
+            cluster.Servers.Servers,
+            await first.ScalarAsync<long>("SELECT count(*) FROM accounts"));
         for (int stretch = 1; DateTime.UtcNow < end && _violations.Count == 0; stretch++)
         {
             long began = System.Diagnostics.Stopwatch.GetTimestamp();
@@ -72,11 +86,17 @@ internal sealed class DatabaseRun(
             var pause = load.LongestPauseSince(began);
             _longestPause = pause > _longestPause ? pause : _longestPause;
             _acknowledged = load.Acknowledged;
+            _reads = readers.Reads;
+            _violations.AddRange(readers.Violations.Take(MostShown));
         }
 
         if (_violations.Count > 0)
         {
-            cluster.SaveLogs(options.Output);
+            // Other runs may have the same output directory.
+            string evidence = Path.Combine(
+                options.Output, $"{options.Database}-{options.Nodes}-{options.Seed}");
+            cluster.SaveLogs(evidence);
+            show($"evidence: {evidence}");
         }
     }
 
@@ -86,29 +106,16 @@ internal sealed class DatabaseRun(
         {
             for (int i = 0; i < FaultsInStretch && DateTime.UtcNow < end; i++)
             {
-                show($"{DateTime.UtcNow:HH:mm:ss.f}  {await faults.InjectAsync()}");
+                await faults.InjectAsync(show);
             }
 
-            var primary = await cluster.PrimaryAsync(HealLimit);
-            await load.GoesOnAsync();
-            await cluster.FollowedAsync(primary, HealLimit);
-            var lost = await load.LostOnAsync(primary);
-            _lost = lost.Count;
-            if (_lost > 0 && options.Database != "async")
-            {
-                _violations.Add($"node {primary.NodeId} lacks {_lost} acknowledged rows");
-                _violations.AddRange(lost.Take(MostShown));
-            }
-
-            foreach (var server in cluster.Servers.Servers)
-            {
-                await InsertLoad.HasRowsOfAsync(server, primary);
-                if (await InsertLoad.TotalOnAsync(server) is var total and not 0)
-                {
-                    _violations.Add($"the accounts of node {server.NodeId} have {total} together");
-                }
-            }
-
+            var (primary, lost) = await Poll.UntilAsync(
+                "all servers have the rows of one primary", () => CompareAsync(load), _ => true,
+                HealLimit);
+            JudgeLoss(load, primary, lost);
+            _violations.AddRange(load.StaleReads
+                .Where(r => !IsAsync || r.Reader.Turn == r.Missed.Turn).Take(MostShown)
+                .Select(r => $"the transaction of {r.Reader} did not see {r.Missed}"));
             _violations.AddRange(load.Overlaps().Select(o => $"two servers acknowledged: {o}"));
             _violations.AddRange(load.Errors.Distinct().Select(e => $"a client was told: {e}"));
             show(string.Create(
@@ -123,11 +130,59 @@ internal sealed class DatabaseRun(
         }
     }
 
+    // The last fault may still change the primary, and one that was replaced lacks rows rightly.
+    private async Task<(TestServer Primary, IReadOnlyList<Insert> Lost)> CompareAsync(
+        InsertLoad load)
+    {
+        var primary = await cluster.SettledAsync();
+        await load.GoesOnAsync();
+        const string Write = "INSERT INTO probe VALUES (1)";
+        await using var session = await primary.OpenAsync();
+        await session.ExecuteAsync(Write);
+        var lost = await load.LostOnAsync(primary);
+
+        // Throws unless it was the primary all the time: no session outlives its epoch.
+        await session.ExecuteAsync(Write);
+        await InsertLoad.HaveRowsOfAsync(cluster.Servers.Servers, primary);
+        foreach (var server in cluster.Servers.Servers)
+        {
+            if (await InsertLoad.TotalOnAsync(server) is var total and not 0)
+            {
+                _violations.Add($"the accounts of node {server.NodeId} have {total} together");
+            }
+        }
+
+        return (primary, lost);
+    }
+
+    private void JudgeLoss(InsertLoad load, TestServer primary, IReadOnlyList<Insert> lost)
+    {
+        _lost = lost.Count;
+        if (IsAsync)
+        {
+            _losses = Loss.Of(lost, load.Inserts);
+            _violations.AddRange(_losses.Select(l => l.Violation(_maxLagBytes)).OfType<string>());
+        }
+        else if (_lost > 0)
+        {
+            _violations.Add($"node {primary.NodeId} lacks {_lost} acknowledged rows");
+            _violations.AddRange(lost.Take(MostShown).Select(row => row.ToString()));
+        }
+    }
+
     private int Report()
     {
         show($"database: {options.Database}, {options.Nodes} servers, seed {options.Seed}, "
             + $"{options.Seconds} s");
         show($"inserts acknowledged: {_acknowledged}, of them lost: {_lost}");
+        if (_losses.Count > 0)
+        {
+            show($"failovers that lost rows: {_losses.Count}, each at most "
+                + $"{_losses.Max(l => l.Time).TotalSeconds:F2} s and {_losses.Max(l => l.Bytes)} "
+                + $"bytes of WAL; max_lag is {_maxLagBytes}");
+        }
+
+        show($"sums of the accounts read: {_reads}");
         show($"faults: {faults.Counts}");
         show($"longest time without an acknowledged insert: {_longestPause.TotalSeconds:F2} s");
         show($"violations: {_violations.Count}");

@@ -79,7 +79,7 @@ internal abstract partial class DamageFault(FaultContext context) : NodeFault(co
     }
 
     [GeneratedRegex(@"pgraft: .*file "".*"" is damaged at offset \d+.*")]
-    private static partial Regex DamageMessage();
+    internal static partial Regex DamageMessage();
 }
 
 /// <summary>A bit of the log flips, in a record that later batches follow.</summary>
@@ -87,17 +87,19 @@ internal sealed class FlippedLog(FaultContext context) : DamageFault(context)
 {
     private const int RecordsAtEnd = 40;
 
-    protected override string? Damage()
+    protected override string? Damage() => Apply(Node.DataDirectory, Random);
+
+    public static string? Apply(string directory, Random random)
     {
-        var files = LogFile.AllOf(Node.DataDirectory);
+        var files = LogFile.AllOf(directory);
         var fit = files.Where(f => f.Records.Count > RecordsAtEnd).ToArray();
         if (fit.Length == 0)
         {
             return null;
         }
 
-        var file = fit[Random.Next(fit.Length)];
-        file.FlipIn(file.Records[Random.Next(file.Records.Count - RecordsAtEnd)], Random);
+        var file = fit[random.Next(fit.Length)];
+        file.FlipIn(file.Records[random.Next(file.Records.Count - RecordsAtEnd)], random);
         return file.Path;
     }
 }
@@ -105,11 +107,13 @@ internal sealed class FlippedLog(FaultContext context) : DamageFault(context)
 /// <summary>A segment of the log is cut off.</summary>
 internal sealed class CutLog(FaultContext context) : DamageFault(context)
 {
-    protected override string Damage()
+    protected override string Damage() => Apply(Node.DataDirectory, Random);
+
+    public static string Apply(string directory, Random random)
     {
-        var files = LogFile.AllOf(Node.DataDirectory);
-        var file = files[Random.Next(files.Count)];
-        file.CutTo(Random.Next(file.End));
+        var files = LogFile.AllOf(directory);
+        var file = files[random.Next(files.Count)];
+        file.CutTo(random.Next(file.End));
         return file.Path;
     }
 }
@@ -117,10 +121,12 @@ internal sealed class CutLog(FaultContext context) : DamageFault(context)
 /// <summary>A bit of term and vote flips.</summary>
 internal sealed class FlippedTerm(FaultContext context) : DamageFault(context)
 {
-    protected override string Damage()
+    protected override string Damage() => Apply(Node.DataDirectory, Random);
+
+    public static string Apply(string directory, Random random)
     {
-        var path = Path.Combine(Node.DataDirectory, "term");
-        LogFile.Flip(path, Random.Next((int)new FileInfo(path).Length), Random);
+        var path = Path.Combine(directory, "term");
+        LogFile.Flip(path, random.Next((int)new FileInfo(path).Length), random);
         return path;
     }
 }
@@ -128,15 +134,17 @@ internal sealed class FlippedTerm(FaultContext context) : DamageFault(context)
 /// <summary>A bit of the only snapshot flips.</summary>
 internal sealed class FlippedSnapshot(FaultContext context) : DamageFault(context)
 {
-    protected override string? Damage()
+    protected override string? Damage() => Apply(Node.DataDirectory, Random);
+
+    public static string? Apply(string directory, Random random)
     {
-        var paths = Directory.GetFiles(Node.DataDirectory, "snapshot-*.snap");
+        var paths = Directory.GetFiles(directory, "snapshot-*.snap");
         if (paths.Length != 1)
         {
             return null;
         }
 
-        LogFile.Flip(paths[0], Random.Next((int)new FileInfo(paths[0]).Length), Random);
+        LogFile.Flip(paths[0], random.Next((int)new FileInfo(paths[0]).Length), random);
         return paths[0];
     }
 }

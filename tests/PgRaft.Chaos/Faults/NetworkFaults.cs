@@ -37,7 +37,7 @@ internal abstract class NetworkFault(FaultContext context) : Fault(context)
     protected abstract Task ApplyAsync();
 
     /// <summary>All links that lead from one side of a division to the other.</summary>
-    protected static IEnumerable<Link> Between(
+    internal static IEnumerable<Link> Between(
         IReadOnlyCollection<int> a, IReadOnlyCollection<int> b)
     {
         return a.SelectMany(x => b.SelectMany(y => (Link[])[new(x, y), new(y, x)]));
