@@ -9,6 +9,7 @@ public sealed class CloneTests : ServerTest
     private const string Record = "database";
 
     [Fact]
+    [Trait("Category", "versions")]
     public async Task A_standby_whose_history_is_not_the_clusters_is_copied_anew()
     {
         var cluster = await ScatteredAsync();
@@ -85,8 +86,10 @@ public sealed class CloneTests : ServerTest
     }
 
     // The next primary takes the number that the standby's own timeline had, and what was left of
-    // that could be replayed in place of its WAL.
+    // that could be replayed in place of its WAL. On the way, servers are demoted, rewound and
+    // promoted, and follow a new primary.
     [Fact]
+    [Trait("Category", "versions")]
     public async Task Nothing_is_left_of_a_timeline_that_was_begun_by_hand()
     {
         var cluster = await ManagedCluster.StartAsync();
@@ -97,6 +100,8 @@ public sealed class CloneTests : ServerTest
 
         await standby.WaitForLogAsync("pgraft: this server can follow the primary now");
         await cluster.FollowedAsync(cluster.Servers[1]);
+        Assert.Contains("(rewind)", standby.Log(), StringComparison.Ordinal);
+        Assert.DoesNotContain("(clone)", standby.Log(), StringComparison.Ordinal);
         Assert.DoesNotContain(
             NamesIn(Path.Combine(standby.DataDirectory, "pg_wal")),
             name => name.StartsWith("00000002", StringComparison.Ordinal));

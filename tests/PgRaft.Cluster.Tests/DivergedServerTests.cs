@@ -1,7 +1,8 @@
 // What PostgreSQL itself makes of a server whose WAL has left that of its primary. Because of this
 // a member compares its timelines with the cluster's before it connects (MemberDecision.cs).
 //
-// The servers have no pgraft: with it pg_rewind refuses.
+// Those servers have no pgraft: with it pg_rewind refuses. The comparison holds for one epoch, so a
+// managed primary takes no standby of another.
 
 using PgRaft.Cluster.Tests.Harness;
 
@@ -62,6 +63,36 @@ public sealed class DivergedServerTests : ServerTest
         await other.StartAsync();
         Assert.Equal(1L, await other.ScalarAsync<long>("SELECT count(*) FROM t WHERE i = -1"));
     }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    [Trait("Category", "versions")]
+    public async Task A_standby_of_another_epoch_is_refused()
+    {
+        var cluster = await ManagedCluster.StartAsync(size: 2);
+        Keep(cluster.Servers);
+        var primary = cluster.Servers[1];
+        long epoch = await primary.ScalarAsync<long>("SELECT epoch FROM pgraft.failover");
+
+        foreach (long other in new[] { epoch - 1, epoch + 1 })
+        {
+            var refused = await ConnectAsStandbyAsync(primary, other);
+            Assert.NotEqual(0, refused.Status);
+            Assert.Contains(
+                $"follows the primary of epoch {other}, which this server is not",
+                refused.Output, StringComparison.Ordinal);
+        }
+
+        await Poll.UntilAsync(
+            "one of the same epoch is taken", () => ConnectAsStandbyAsync(primary, epoch),
+            result => result.Status == 0);
+    }
+
+    // As a WAL receiver begins.
+    private static Task<CommandResult> ConnectAsStandbyAsync(TestServer primary, long epoch) =>
+        Command.TryRunPostgresAsync(
+            TestRun.BinDirectory, "psql", "-X", "-c", "IDENTIFY_SYSTEM", "-d",
+            $"{Standby.ConnectionTo(primary)} replication=true application_name=pgraft_3_{epoch}");
 
     private static async Task<TestServer> PrimaryAsync(TestCluster cluster)
     {

@@ -25,6 +25,30 @@ public sealed class ManagedFailoverTests : ServerTest
         Assert.Empty(await load.LostOnAsync(old));
     }
 
+    [Fact]
+    [Trait("Category", "slow")]
+    [Trait("Category", "versions")]
+    public async Task A_failover_in_strict_loses_nothing_and_all_follow_the_new_primary()
+    {
+        var cluster = await ClusterAsync();
+        var old = cluster.Servers[1];
+        await old.ExecuteAsync("SELECT pgraft_configure_failover('strict')");
+        await using var load = await InsertLoad.StartAsync(cluster);
+
+        await old.KillAsync();
+
+        var primary = await cluster.SettledAsync(TimeSpan.FromMinutes(1));
+        await load.GoesOnAsync();
+        await load.StopAsync();
+        Assert.Equal(["strict"], await primary.RowsAsync("SELECT mode FROM pgraft.failover"));
+        Assert.Empty(load.Errors);
+        Assert.Empty(load.StaleReads);
+        Assert.Empty(await load.LostOnAsync(primary));
+        await old.StartAsync();
+        await InsertLoad.HaveRowsOfAsync(
+            cluster.Servers.Servers, await cluster.SettledAsync(TimeSpan.FromMinutes(1)));
+    }
+
     // Its worker tells the others at once, and is gone when a new postmaster is started.
     [Fact]
     public async Task A_server_whose_postmaster_was_killed_is_replaced_without_waiting()
