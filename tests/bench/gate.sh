@@ -1,9 +1,10 @@
 # shellcheck shell=bash
 # What the commit gate of a managed database costs a transaction, in instructions of the backend:
 # valgrind counts them, so they are the same however busy the machine is. Two servers with the same
-# data, one without pgraft and one that is managed. To be sourced by run.sh.
+# data, one without pgraft and one that is managed. Their rates with pgbench are reported beside
+# it, and not judged: they vary by more than the gate costs. To be sourced by run.sh.
 
-readonly GATE_LIMIT_PERCENT=0.5 GATE_RUNS=5
+readonly GATE_LIMIT_PERCENT=0.5 GATE_RUNS=5 GATE_CLIENTS=4
 readonly FEW_TRANSACTIONS=500 MANY_TRANSACTIONS=2500
 
 # name, statement
@@ -15,6 +16,7 @@ ask_gate_server()
 # Both have what a managed server has: the second is a copy that does not load pgraft.
 prepare_gate_servers()
 {
+    [ ! -d "$dir/managed" ] || return 0
     as_server_user mkdir "$dir/managed" "$dir/plain"
     as_server_user "$bindir/initdb" -N -U postgres -A trust -D "$dir/managed/data" >/dev/null
     cat >>"$dir/managed/data/postgresql.conf" <<CONF
@@ -76,6 +78,55 @@ count_transaction()
     calculate "($many - $few) / ($MANY_TRANSACTIONS - $FEW_TRANSACTIONS)"
 }
 
+# mode
+stop_gate_servers()
+{
+    local name
+    for name in plain managed; do
+        if [ -f "$dir/$name/data/postmaster.pid" ]; then
+            as_server_user "$bindir/pg_ctl" stop -s -w -m "$1" -D "$dir/$name/data" || :
+        fi
+    done
+}
+
+# name: transactions a second
+measure_gate_rate()
+{
+    local report
+    report=$("$bindir/pgbench" -n -N -M prepared -c "$GATE_CLIENTS" -T "$SECONDS_PER_LINE" \
+        -U postgres -h "$dir/$1" postgres 2>&1) || die "pgbench failed on the $1 server: $report"
+    sed -n 's/^tps = \([0-9]*\).*/\1/p' <<<"$report"
+}
+
+# Without flushes, which would hide the gate. The servers take turns in going first.
+judge_gate_rate()
+{
+    local run name
+    local -a order=(plain managed) ratios=()
+    local -A rates
+    prepare_gate_servers
+    for name in "${order[@]}"; do
+        as_server_user "$bindir/pg_ctl" start -s -w -o -F -D "$dir/$name/data" -l "$dir/$name/log"
+        until_gate_writes "$name"
+        # To fill the caches.
+        measure_gate_rate "$name" >/dev/null
+    done
+    for ((run = 0; run < GATE_RUNS; run++)); do
+        for name in "${order[@]}"; do
+            rates[$name]=$(measure_gate_rate "$name")
+        done
+        order=("${order[1]}" "${order[0]}")
+        printf '%s transactions a second without pgraft, %s managed\n' \
+            "${rates[plain]}" "${rates[managed]}"
+        ratios+=("$(calculate "${rates[managed]} / ${rates[plain]}")")
+    done
+    stop_gate_servers fast
+    mapfile -t ratios < <(printf '%s\n' "${ratios[@]}" | sort -n)
+    printf 'the commit gate: %s times the rate without pgraft (pgbench -N, %s clients), ' \
+        "${ratios[GATE_RUNS / 2]}" "$GATE_CLIENTS"
+    printf 'median of %s pairs from %s to %s\n' "$GATE_RUNS" "${ratios[0]}" "${ratios[-1]}"
+}
+
 judge_gate()
 {
     local run plain managed percent
@@ -90,4 +141,5 @@ judge_gate()
     done
     percent=$(sort -n "$dir/gate_percent" | sed -n "$((GATE_RUNS / 2 + 1))p")
     judge "$percent < $GATE_LIMIT_PERCENT" "the commit gate: $percent % more instructions a transaction (pgbench -N), median of $GATE_RUNS; under $GATE_LIMIT_PERCENT %"
+    judge_gate_rate
 }

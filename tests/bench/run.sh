@@ -6,7 +6,7 @@
 #   tests/bench/run.sh [SECONDS PER LINE, default 5] [PART]...
 #
 # Parts: log, put, calls, many_puts, scrape, lines; all of them by default. And gate, which takes ten
-# minutes and needs valgrind.
+# minutes and needs valgrind, and gate_rate, which is its comparison by pgbench alone.
 # Ends with 1 when a demand is missed. Everything must be built first, which `make bench` sees to.
 
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
@@ -31,6 +31,7 @@ finish()
 {
     stop_etcd
     stop_cluster
+    stop_gate_servers immediate
     remove_server_dir "$dir"
     remove_temporary_stage
 }
