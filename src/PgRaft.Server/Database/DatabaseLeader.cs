@@ -164,7 +164,8 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
         }
     }
 
-    private async Task DecideAsync(long term)
+    /// <summary>Proposes the step that is due, if there is one.</summary>
+    internal async Task DecideAsync(long term)
     {
         FailoverState? before;
         FailoverState? next;
@@ -314,7 +315,7 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
 
     // A primary that was not heard yet may have a permit of another leader. The end of its WAL is
     // that of the first report with the present quorum: under load the standbys never have all at
-    // once.
+    // once. Before that report the quorum does not count as in force.
     private PrimaryObservation PrimaryOf(FailoverState state, DatabaseReport? report)
     {
         var inForce = report?.InForce?.ToQuorum();
@@ -326,8 +327,9 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
         }
 
         bool isDrained = report?.IsDrained ?? false;
+        bool isMeasured = ReferenceEquals(_measured, state.Quorums[^1]);
         return new PrimaryObservation(
-            _renewedMs, inForce, isDrained ? report!.EndLsn : _measuredLsn,
+            _renewedMs, isMeasured ? inForce : null, isDrained ? report!.EndLsn : _measuredLsn,
             report?.IsEnding ?? false, isDrained,
             IsStalled: report?.StalledMs > state.FailoverAfterMs,
             HasProblem: report?.Problem is not null && NowMs - _handedOverMs > HandoverPauseMs);
