@@ -57,13 +57,25 @@ internal sealed partial class DatabaseLeader
         int others = members.Count(id => id != nodeId
             && HeardLately(state, id) is not null
             && (!_leftMs.TryGetValue(id, out long leftMs) || NowMs - leftMs > LeavingMs));
-        bool mayLeave = members.Length < 3 || others > members.Length / 2;
+        bool mayLeave = members.Length < 3
+            || (others > members.Length / 2 && (members.Length < 5 || !IsAwaited(state, nodeId)));
         if (mayLeave)
         {
             _leftMs[nodeId] = NowMs;
         }
 
         return mayLeave;
+    }
+
+    // With _gate held. Five members are a majority without it and the primary. They would wait for
+    // its report, and it for a primary. But a quorum that cannot change needs it back first.
+    private bool IsAwaited(FailoverState state, int nodeId)
+    {
+        int followers = ObservationsOf(state).Count(m => m.NodeId != nodeId
+            && m.FollowsEpoch == state.Epoch && HeardLately(state, m.NodeId) is not null);
+        return state.Quorums.Any(q => q.Primary == nodeId || q.Standbys.Contains(nodeId))
+            && state.Quorums.Count < FailoverState.MostQuorums
+            && (state.Mode != SyncMode.Strict || followers >= state.NeededStandbys);
     }
 
     // With _gate held. How far the primary was is known here when its machine is gone, with the

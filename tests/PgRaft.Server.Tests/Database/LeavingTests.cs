@@ -1,0 +1,46 @@
+// When a member may stop to be rewound or copied. It cannot report until a primary has served it.
+using PgRaft.Core.Failover;
+using PgRaft.Server.Database;
+
+using Xunit;
+
+namespace PgRaft.Server.Tests.Database;
+
+public sealed class LeavingTests
+{
+    [Fact]
+    public async Task One_of_five_stays_while_a_failover_would_need_its_report()
+    {
+        await using var script = await FiveAsync(ScriptedLeader.Running, needed: 1);
+
+        Assert.False((await script.HearAsync(Leaving(script))).MayLeave);
+        Assert.Equal([2, 3, 4], script.State.Quorums[^1].Standbys);
+        Assert.False((await script.HearAsync(Leaving(script))).MayLeave);
+
+        await script.HearAsync(script.Primary(1, 2, 3, 4));
+
+        Assert.True((await script.HearAsync(Leaving(script))).MayLeave);
+    }
+
+    [Fact]
+    public async Task One_that_strict_commits_wait_for_leaves_at_once()
+    {
+        await using var script = await FiveAsync(
+            ScriptedLeader.Running with { Mode = SyncMode.Strict }, needed: 4);
+
+        Assert.True((await script.HearAsync(Leaving(script))).MayLeave);
+    }
+
+    private static DatabaseReport Leaving(ScriptedLeader script) =>
+        script.Standby(5) with { WantsToLeave = true, Note = "waiting" };
+
+    private static async Task<ScriptedLeader> FiveAsync(FailoverState state, int needed)
+    {
+        var quorum = new SyncQuorum(1, needed, 2, 3, 4, 5);
+        var script = new ScriptedLeader(
+            state with { NeededStandbys = needed, Quorums = [quorum] }, members: 5);
+        await script.HearAsync(
+            script.Primary(1, 2, 3, 4), script.Standby(2), script.Standby(3), script.Standby(4));
+        return script;
+    }
+}
