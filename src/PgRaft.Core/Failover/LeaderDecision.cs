@@ -170,9 +170,7 @@ public static class LeaderDecision
             .ThenBy(m => m.NodeId)
             .FirstOrDefault();
         return next is null ? default : new LeaderAction(
-            LeaderStep.Appoint,
-            FirstQuorumOf(
-                state, next.NodeId, reported.Where(m => IsHeard(state, seen, m))));
+            LeaderStep.Appoint, FirstQuorumOf(state, seen, next.NodeId));
     }
 
     // An answered commit is on one of those whose reports cover it, and the candidate has all that
@@ -186,13 +184,18 @@ public static class LeaderDecision
                     .Select(m => m.NodeId),
             ]);
 
-    // In strict mode there may be too few now; its commits wait for the others then.
-    private static SyncQuorum FirstQuorumOf(
-        FailoverState state, int primary, IEnumerable<MemberObservation> heard) =>
-        QuorumOf(state, primary, heard) ?? new SyncQuorum(
+    /// <summary>What the commits of a server that is appointed now depend on. In strict mode too
+    /// few may have reported; its commits wait for the others then.</summary>
+    public static SyncQuorum FirstQuorumOf(
+        FailoverState state, LeaderObservations seen, int primary)
+    {
+        var heard = seen.Members.Where(
+            m => m.Report?.Epoch == state.Epoch && IsHeard(state, seen, m));
+        return QuorumOf(state, primary, heard) ?? new SyncQuorum(
             primary, state.NeededStandbys,
             [.. state.Quorums[^1].Standbys.Append(state.Quorums[^1].Primary)
                 .Where(id => id != primary)]);
+    }
 
     // Null in strict mode if there are too few: then the present quorum stays, and commits wait.
     // A commit that only servers have which cannot be promoted would keep all others from it, so

@@ -26,6 +26,7 @@ internal sealed partial class DatabaseLeader
 
     // Under _gate.
     private long _lossAcceptedIn;
+    private long _lossAcceptedMs;
 
     /// <summary>The state, if there is one.</summary>
     public FailoverState RequireManaged() => _state.Failover ?? throw new PgraftException(
@@ -100,6 +101,7 @@ internal sealed partial class DatabaseLeader
         lock (_gate)
         {
             _lossAcceptedIn = acceptsLoss ? _state.Failover!.Epoch : 0;
+            _lossAcceptedMs = NowMs;
         }
 
         await WaitForPrimaryAsync(state, 0, token).ConfigureAwait(false);
@@ -264,7 +266,8 @@ internal sealed partial class DatabaseLeader
         while (true)
         {
             var state = _state.Failover!;
-            if (state.Phase == EpochPhase.Running && state.Epoch > before.Epoch)
+            if (state.Phase == EpochPhase.Running
+                && (state.Epoch > before.Epoch || before.Phase == EpochPhase.Vacant))
             {
                 return;
             }

@@ -276,20 +276,15 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
             return state with { Successor = 0 };
         }
 
-        // Where an operator accepts that commits are lost, only what follows has to be complete.
-        bool acceptsLoss = _lossAcceptedIn == state.Epoch && state.Phase == EpochPhase.Vacant;
-        var judged = acceptsLoss
-            ? state with
-            {
-                Mode = SyncMode.Async,
-                MaxLagBytes = long.MaxValue,
-                Successor = MostComplete(state, members),
-            }
-            : state;
-        var action = LeaderDecision.Next(judged, new LeaderObservations(
-            NowMs, _permitsEndMs, members, PrimaryOf(state, primary),
-            _stateSinceMs + (acceptsLoss ? PatienceWithLossMs : PatienceMs),
-            state.PausedUntilMs > DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
+        var seen = new LeaderObservations(
+            NowMs, _permitsEndMs, members, PrimaryOf(state, primary), _stateSinceMs + PatienceMs,
+            state.PausedUntilMs > DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        if (_lossAcceptedIn == state.Epoch && state.Phase == EpochPhase.Vacant)
+        {
+            return AppointedWithLoss(state, seen);
+        }
+
+        var action = LeaderDecision.Next(state, seen);
         return action.Step switch
         {
             LeaderStep.EndEpoch => state.Ended(state.Epoch),
@@ -297,12 +292,37 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
             LeaderStep.Appoint => state.Appointed(state.Epoch, action.Quorum!) with
             {
                 Successor = 0,
-                Quorums = acceptsLoss ? [action.Quorum!] : state.Quorums,
             },
             LeaderStep.SetQuorum => state.WithQuorum(state.Epoch, action.Quorum!),
             LeaderStep.DropOlderQuorums => state.WithOnly(state.Epoch, action.Quorum!),
             _ => null,
         };
+    }
+
+    // Where an operator accepts that commits are lost, only what follows has to be complete. A
+    // server that still replays cannot be promoted yet, but may have the most.
+    private FailoverState? AppointedWithLoss(FailoverState state, LeaderObservations seen)
+    {
+        long patientUntilMs = Math.Max(_stateSinceMs, _lossAcceptedMs) + PatienceWithLossMs;
+        bool mayHearMore = seen.NowMs < patientUntilMs && seen.Members.Any(
+            m => HeardLately(state, m.NodeId) is { IsOff: false } report
+                && report.SystemId == state.SystemId
+                && (m.Report?.Epoch != state.Epoch || report.IsIncomplete));
+        var judged = state with
+        {
+            Mode = SyncMode.Async,
+            MaxLagBytes = long.MaxValue,
+            Successor = MostComplete(state, seen.Members),
+        };
+        var action = LeaderDecision.Next(judged, seen with { PatientUntilMs = patientUntilMs });
+        if (mayHearMore || action.Quorum is not { } alone)
+        {
+            return null;
+        }
+
+        // Until a standby has caught up, the new primary alone has all that is left.
+        var next = LeaderDecision.FirstQuorumOf(state, seen, alone.Primary);
+        return state.Appointed(state.Epoch, next) with { Successor = 0, Quorums = [alone] };
     }
 
     // Of the others than the last primary, which was to be replaced. What they have is known for
