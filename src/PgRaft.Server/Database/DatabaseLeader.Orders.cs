@@ -32,7 +32,9 @@ internal sealed partial class DatabaseLeader
     public FailoverState RequireManaged() => _state.Failover ?? throw new PgraftException(
         StatusCode.WrongState,
         "replication is not managed",
-        null,
+        _node.Status.Role == NodeRole.Leader && _whyNotFounded is { } reason
+            ? $"Management has not begun: {reason}."
+            : null,
         "Set \"pgraft.manage_replication\" to on on every member, and reload their configuration.");
 
     /// <summary>Makes another server the primary, without losing a commit.</summary>

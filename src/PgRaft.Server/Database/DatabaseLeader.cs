@@ -36,9 +36,6 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
     // In the place of a moment at which maintenance ends: the last of the year 9999.
     private const long UntilItIsBackMs = 253_402_300_799_000;
 
-    // Members that do not take part say nothing.
-    private const int FoundingLimitMs = 5000;
-
     private readonly IRaftNode _node;
     private readonly StateMachine _state;
     private readonly ILogger _logger;
@@ -419,35 +416,6 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
                 ? Math.Max(0, (long)(_walEndLsn - report.EndLsn))
                 : 0,
             HasProblem = report.Problem is not null,
-        };
-    }
-
-    // Management begins when every member can read what is agreed, and one server is the primary of
-    // all that take part.
-    private FailoverState? Founded()
-    {
-        var members = _node.GetMembers().Select(m => m.Address.NodeId).ToArray();
-        var reports = _heard.Values.Where(h => members.Contains(h.Report.NodeId))
-            .Select(h => h.Report).ToArray();
-        var primaries = reports.Where(r => r.Role == ServerRole.Primary).ToArray();
-        bool isComplete = reports.Length == members.Length
-            || (reports.Length > members.Length / 2 && NowMs - _stateSinceMs > FoundingLimitMs);
-        if (_node.DataVersion < DataVersions.WithFailover || !isComplete
-            || primaries.Length == 0
-            || primaries.Any(p => p.SystemId != primaries[0].SystemId) || primaries.Length > 1
-            || primaries[0].History is not { } history)
-        {
-            return null;
-        }
-
-        return new FailoverState
-        {
-            SystemId = primaries[0].SystemId,
-            Epoch = 1,
-            Phase = EpochPhase.Running,
-            Primary = primaries[0].NodeId,
-            Line = new TimelineHistory(history),
-            Quorums = [new SyncQuorum(primaries[0].NodeId, 0)],
         };
     }
 }
