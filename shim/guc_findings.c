@@ -143,7 +143,7 @@ check_replication(FindingList *list)
 			"full_page_writes", "warning", "pg_rewind refuses this server, so it is copied as a whole if it has diverged",
 		"Switch it on, and reload."}},
 		{synchronous_commit <= SYNCHRONOUS_COMMIT_LOCAL_FLUSH, {
-			"synchronous_commit", "warning", "in all modes, commits are confirmed to clients before a standby has them",
+			"synchronous_commit", "warning", "in all modes, commits are acknowledged to clients before a standby has them",
 		"Set it to on, and switch it off in sessions whose last commits may be lost."}},
 	};
 

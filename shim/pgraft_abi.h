@@ -149,7 +149,7 @@ typedef struct PgraftConfig
 	int32_t		max_log_entries;
 	int32_t		batch_size_entries;
 	int32_t		max_batch_delay_ms;
-	int32_t		compaction_threshold_revisions; /* 0 = only by hand */
+	int32_t		compaction_threshold_revisions; /* 0 = never */
 	int32_t		max_value_size_bytes;
 	int32_t		debug;			/* 0 or 1: emit debug records */
 	int32_t		metrics_enabled;	/* 0 or 1: serve HTTP */

@@ -101,7 +101,7 @@ pgraft_admit_standby(const char *application_name)
 								 epoch != PGRAFT_PERMIT_EPOCH(permit)))
 		ereport(FATAL,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("pgraft: node %u follows the primary of epoch %llu, which this server is not",
+				 errmsg("pgraft: node %u asks for the primary of epoch %llu, but this server is not that primary",
 						node_id, epoch)));
 	place = place_of((int32) node_id);
 	if (place < 0)

@@ -13,7 +13,7 @@
 //              reported
 //              somebody who is heard has not reported yet              waits for a moment
 //              the reports of those who have no more WAL than the      waits
-//              best one do not cover all answered commits
+//              best one do not cover acknowledged commits
 //              otherwise                                               appoints the successor, or
 //                                                                      the one with the most WAL
 //   promoting  the appointed server is silent for failover_after       ends the epoch
@@ -173,8 +173,8 @@ public static class LeaderDecision
             LeaderStep.Appoint, FirstQuorumOf(state, seen, next.NodeId));
     }
 
-    // An answered commit is on one of those whose reports cover it, and the candidate has all that
-    // they have. Whoever has reported more, and is silent now, need not be waited for.
+    // An acknowledged commit is on one of those whose reports cover it, and the candidate has all
+    // that they have. Whoever has reported more, and is silent now, need not be waited for.
     private static bool HasAll(
         FailoverState state, MemberObservation[] reported, MemberObservation candidate) =>
         state.IsCoveredBy(

@@ -35,7 +35,8 @@ internal sealed partial class DatabaseLeader
         _node.Status.Role == NodeRole.Leader && _whyNotFounded is { } reason
             ? $"Management has not begun: {reason}."
             : null,
-        "Set \"pgraft.manage_replication\" to on on every member, and reload their configuration.");
+        "Switch on \"pgraft.manage_replication\" for every member, and reload their "
+            + "configuration.");
 
     /// <summary>Makes another server the primary, without losing a commit.</summary>
     /// <param name="targetId">A standby; 0 = the best one.</param>
@@ -85,7 +86,7 @@ internal sealed partial class DatabaseLeader
     }
 
     /// <summary>Replaces the primary now.</summary>
-    /// <param name="acceptsLoss">Also if answered commits may be lost by it.</param>
+    /// <param name="acceptsLoss">Also if acknowledged commits may be lost by it.</param>
     /// <param name="token">Ends the waiting, not the failover.</param>
     public async Task FailOverAsync(bool acceptsLoss, CancellationToken token)
     {
@@ -243,7 +244,7 @@ internal sealed partial class DatabaseLeader
                     .Distinct().Except(heard).Order();
                 throw new PgraftException(
                     StatusCode.WrongState,
-                    "confirmed commits may exist only on servers that are unavailable",
+                    "acknowledged commits may exist only on servers that are unavailable",
                     $"No report from: node {string.Join(", ", missing)}.",
                     "Start one of them. If they are permanently lost, pgraft_failover(true) "
                         + "continues without the last commits.");

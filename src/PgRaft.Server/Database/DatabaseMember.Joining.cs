@@ -83,7 +83,7 @@ internal sealed partial class DatabaseMember
         _wantsToLeave = true;
         if (!_answer.MayLeave)
         {
-            _note = "its data is replaced with the primary's once the other members are a majority";
+            _note = "waiting to be rewound or copied until the others form a majority";
         }
 
         return _answer.MayLeave;

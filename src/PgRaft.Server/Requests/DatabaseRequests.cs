@@ -118,7 +118,7 @@ internal sealed class DatabaseRequests(
         long? maxLag = arguments.ReadNullableInt64();
         arguments.End();
         CheckRange("the number of standbys", needed, 1, MostStandbys);
-        CheckRange("the time to a failover in ms", afterMs, LeastFailoverMs, MostFailoverMs);
+        CheckRange("failover_after in milliseconds", afterMs, LeastFailoverMs, MostFailoverMs);
         CheckRange("max_lag in bytes", maxLag, 0, long.MaxValue);
         return router.ExecuteAsync(context, response, async () =>
         {

@@ -47,38 +47,41 @@ public sealed class DecisionTableTests
     // By epoch and situation, as the page has them.
     private static readonly Dictionary<string, LeaderStep> Leader = new()
     {
-        ["running: the primary is silent for `failover_after`, or its server ends, and those that "
-            + "are heard can replace it"] = Of(Running, Well with { RenewedMs = Long }, 2, 3),
-        ["running: its disk has finished no write for as long, and they can"]
-            = Of(Running, Well with { IsStalled = true }, 2, 3),
-        ["running: the primary is silent, and answered commits may be missing on those that are "
-            + "heard"] = Of(Running, Well with { RenewedMs = Long }, 2),
-        ["running: the primary's disk is nearly full, or its server crashes again and again, and a "
-            + "standby is better off"] = Of(Running, Well with { HasProblem = true }, 1, 2, 3),
+        ["running: the primary is silent for `failover_after` or stops, and a reachable "
+            + "standby can replace it"] = Of(Running, Well with { RenewedMs = Long }, 2, 3),
+        ["running: the primary's disk completes no write for `failover_after`, and a reachable "
+            + "standby can replace it"] = Of(Running, Well with { IsStalled = true }, 2, 3),
+        ["running: the primary is silent, and the reachable standbys may lack acknowledged "
+            + "commits"] = Of(Running, Well with { RenewedMs = Long }, 2),
+        ["running: the primary's disk is nearly full or its server keeps crashing, and a "
+            + "standby has neither problem"]
+            = Of(Running, Well with { HasProblem = true }, 1, 2, 3),
         ["running: the primary hands over, and its successor has all commits"]
             = Of(Running with { Successor = 2 }, Well with { IsDrained = true }, 1, 2, 3),
-        ["running: standbys were lost or have come"] = Of(Running, Well, 1, 2),
-        ["running: the new quorum has all WAL that older ones had"] = Of(
+        ["running: a standby has begun or ceased to follow the primary"] = Of(Running, Well, 1, 2),
+        ["running: enough standbys of the new quorum have all commits of the older quorums"] = Of(
             Running with { Quorums = [new SyncQuorum(1, 0), Running.Quorums[^1]] }, Well, 1, 2, 3),
-        ["vacant: permits may exist, and the last primary has not reported"]
+        ["vacant: the last primary has not reported, and its permit may still be valid"]
             = Of(Vacant, null, Now + 1000, 2, 3),
-        ["vacant: the reports do not cover all answered commits"] = Of(Vacant, null, 2),
-        ["vacant: they do"] = Of(Vacant, null, 2, 3),
+        ["vacant: the servers that have reported may lack acknowledged commits"]
+            = Of(Vacant, null, 2),
+        ["vacant: no permit is valid, and a server that has reported has all acknowledged "
+            + "commits"] = Of(Vacant, null, 2, 3),
         ["promoting: the appointed server is silent for `failover_after`"]
             = Of(Promoting, null, 1, 3),
     };
 
     private static readonly Dictionary<string, MemberStep> Member = new()
     {
-        ["vacant: has not reported"] = Of(Vacant, Standby()),
-        ["promoting: is appointed, and a standby"] = Of(Promoting, Standby()),
+        ["vacant: has not reported how much WAL it has"] = Of(Vacant, Standby()),
+        ["promoting: is appointed, and is still a standby"] = Of(Promoting, Standby()),
         ["promoting: is appointed, and takes writes"]
             = Of(Promoting, Standby() with { IsPrimary = true }),
-        ["running: is the primary, and waits for other standbys than it should"]
+        ["running: is the primary, and its commits do not wait for the newest quorum yet"]
             = Of(Running, Standby() with { NodeId = 1, IsPrimary = true }),
-        ["running: is another, and the primary is not on its registered timeline"]
+        ["running: is not the primary, and the primary is not on its registered timeline"]
             = Of(Running, Standby() with { PrimaryTimeline = new Timeline(2, -2, 9) }),
-        ["running: has no WAL beside the cluster's history"] = Of(Running, Standby()),
+        ["running: has only WAL of the cluster's history"] = Of(Running, Standby()),
         ["running: has diverged"] = Of(
             Running,
             Standby() with { History = new TimelineHistory(First, new Timeline(2, -2, 30)) }),
