@@ -50,6 +50,7 @@ open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags)
 /*
  * Whether what follows the WAL that was replayed is such a record.  A file that is
  * used again has older records there, which are further from the one before them.
+ * A record's length does not count the headers of the pages that it continues on.
  */
 bool
 pgraft_has_torn_record(XLogRecPtr end, TimeLineID timeline)
@@ -57,14 +58,16 @@ pgraft_has_torn_record(XLogRecPtr end, TimeLineID timeline)
 	XLogRecPtr	start = next_record(end);
 	uint32		offset = XLogSegmentOffset(start, wal_segment_size);
 	size_t		rest = (size_t) wal_segment_size - offset;
+	size_t		room = rest - rest / XLOG_BLCKSZ * SizeOfXLogShortPHD;
+	size_t		on_page = XLOG_BLCKSZ - offset % XLOG_BLCKSZ;
 	XLogRecord	record = {0};
 	int			fd = open_wal(start, timeline, O_RDONLY);
-	ssize_t		size = fd < 0 ? 0 : pread(fd, &record, Min(sizeof(record), rest), offset);
+	ssize_t		size = fd < 0 ? 0 : pread(fd, &record, Min(sizeof(record), on_page), offset);
 
 	if (fd >= 0)
 		close(fd);
 	return size >= (ssize_t) sizeof(record.xl_tot_len) &&
-		record.xl_tot_len >= SizeOfXLogRecord && record.xl_tot_len > rest &&
+		record.xl_tot_len >= SizeOfXLogRecord && record.xl_tot_len > room &&
 		(size < (ssize_t) sizeof(record) ||
 		 (record.xl_prev < start && start - record.xl_prev < (XLogRecPtr) wal_segment_size / 2));
 }
