@@ -21,6 +21,9 @@
 
 #define KEEP_ALL_MB "1000000000"
 
+/* Then the data is copied.  Fewer than the tries after which rejoin.c gives up. */
+#define MOST_RECOVERIES 3
+
 /*
  * pg_rewind wants a data directory that was shut down in order.  After the end of
  * all children it was not, so a single-user server, which refuses to be a standby,
@@ -76,10 +79,12 @@ run_pg_rewind(const char *source, char *target, char *option)
 PgraftStage
 pgraft_prepare_rewind(const char *source)
 {
+	static int	failed_recoveries = 0;
 	bool		was_there;
 
 	if (!finish_recovery())
-		return PGRAFT_STAGE_REWIND;
+		return ++failed_recoveries >= MOST_RECOVERIES && is_there(source) ?
+			PGRAFT_STAGE_CLONE : PGRAFT_STAGE_REWIND;
 	was_there = is_there(source);
 	if (run_pg_rewind(source, DataDir, "--dry-run"))
 		return pgraft_prepare_shell() ? PGRAFT_STAGE_ASIDE : PGRAFT_STAGE_REWIND;

@@ -4,7 +4,7 @@
  *
  * pg_hba.conf, the replication role and its password only show in a connection.  So
  * each server that may become the primary is connected to as a standby would do it,
- * before a failover needs it.
+ * and as pg_rewind would, before a failover needs it.
  *
  * Why not by the functions that PostgreSQL has for its WAL receiver: they wait for as
  * long as it takes.  Its library brings libpq along, which has a limit.
@@ -23,6 +23,16 @@
 #define UPSTREAM_COLUMNS 2
 #define CONNECTED 0
 
+/* Of two values the later counts.  A primary without a permit lets only readers in. */
+#define AS_CLIENT " replication=false dbname=postgres options='-c default_transaction_read_only=on -c statement_timeout=2s'"
+
+/* The functions that pg_rewind calls and the role may not, and the role; or no row. */
+#define MISSING_GRANTS \
+	"SELECT string_agg(f, ', '), quote_ident(current_user) FROM unnest(ARRAY[" \
+	"'pg_ls_dir(text, boolean, boolean)', 'pg_stat_file(text, boolean)', " \
+	"'pg_read_binary_file(text)', 'pg_read_binary_file(text, bigint, bigint, boolean)']) f " \
+	"WHERE NOT has_function_privilege(f, 'EXECUTE') HAVING count(*) > 0"
+
 /* libpq, as far as it is needed. */
 typedef struct Libpq
 {
@@ -30,6 +40,10 @@ typedef struct Libpq
 	int			(*status) (const void *connection);
 	char	   *(*error) (const void *connection);
 	void		(*finish) (void *connection);
+	void	   *(*exec) (void *connection, const char *query);
+	int			(*rows) (const void *result);
+	char	   *(*value) (const void *result, int row, int column);
+	void		(*clear) (void *result);
 } Libpq;
 
 static bool
@@ -45,9 +59,14 @@ find_libpq(Libpq *libpq)
 	*(void **) &libpq->status = dlsym(library, "PQstatus");
 	*(void **) &libpq->error = dlsym(library, "PQerrorMessage");
 	*(void **) &libpq->finish = dlsym(library, "PQfinish");
+	*(void **) &libpq->exec = dlsym(library, "PQexec");
+	*(void **) &libpq->rows = dlsym(library, "PQntuples");
+	*(void **) &libpq->value = dlsym(library, "PQgetvalue");
+	*(void **) &libpq->clear = dlsym(library, "PQclear");
 	(void) dlclose(library);
 	return libpq->connect != NULL && libpq->status != NULL && libpq->error != NULL &&
-		libpq->finish != NULL;
+		libpq->finish != NULL && libpq->exec != NULL && libpq->rows != NULL &&
+		libpq->value != NULL && libpq->clear != NULL;
 }
 
 /* NULL = the server would send its WAL. */
@@ -63,8 +82,41 @@ try_upstream(const Libpq *libpq, const char *conninfo)
 	return error;
 }
 
+/* Whether a rewind or a copy from the server would lack something; *finding says what. */
+static bool
+find_rejoin_problem(const Libpq *libpq, int32 node_id, const char *conninfo,
+					PgraftFinding *finding)
+{
+	void	   *connection = libpq->connect(psprintf("%s" AS_CLIENT, conninfo));
+	bool		is_refused = libpq->status(connection) != CONNECTED;
+	void	   *missing = is_refused ? NULL : libpq->exec(connection, MISSING_GRANTS);
+	bool		lacks_grants = libpq->rows(missing) > 0;
+
+	if (is_refused)
+		*finding = (PgraftFinding) {
+			.subject = "replication",
+			.severity = "critical",
+			.text = psprintf("this server could not be rewound or copied from node %d if that became the primary: %s",
+							 node_id, pchomp(libpq->error(connection))),
+			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"postgres\" from this server, and the role needs the privilege CONNECT on it.",
+							   node_id)
+		};
+	else if (lacks_grants)
+		*finding = (PgraftFinding) {
+			.subject = "replication",
+			.severity = "warning",
+			.text = psprintf("this server would be copied from node %d instead of rewound: the role may not execute %s",
+							 node_id, libpq->value(missing, 0, 0)),
+			.advice = psprintf("On the primary, in the database \"postgres\", run: GRANT EXECUTE ON FUNCTION %s TO %s;",
+							   libpq->value(missing, 0, 0), libpq->value(missing, 0, 1))
+		};
+	libpq->clear(missing);
+	libpq->finish(connection);
+	return is_refused || lacks_grants;
+}
+
 /*
- * A finding for each server that cannot be followed, in the current memory context;
+ * A finding for each server that cannot be joined, in the current memory context;
  * *count of them.
  */
 PgraftFinding *
@@ -85,7 +137,8 @@ pgraft_try_upstreams(int32 *count)
 	{
 		bool		isnull;
 		int32		node_id = pgraft_next_int32(&response, &isnull);
-		char	   *error = try_upstream(&libpq, text_to_cstring(pgraft_next_text(&response, &isnull)));
+		char	   *conninfo = text_to_cstring(pgraft_next_text(&response, &isnull));
+		char	   *error = try_upstream(&libpq, conninfo);
 
 		CHECK_FOR_INTERRUPTS();
 		if (error != NULL)
@@ -97,6 +150,8 @@ pgraft_try_upstreams(int32 *count)
 				.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
 								   node_id)
 			};
+		else if (find_rejoin_problem(&libpq, node_id, conninfo, &findings[*count]))
+			(*count)++;
 	}
 	return findings;
 }
