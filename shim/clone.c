@@ -130,6 +130,7 @@ copy_primary(const char *source, Places *places)
 	places->argv[places->argc++] = "--no-sync";
 	add_option(places, "--pgdata", PGRAFT_COPY);
 	add_option(places, "--checkpoint", "fast");
+	add_option(places, "--label", PGRAFT_CLONE_LABEL);
 	add_option(places, "--dbname", pstrdup(source));
 	if (!pgraft_remove_tree(PGRAFT_COPY) || !pgraft_remove_tree(PGRAFT_OLD) ||
 		!find_tablespaces(source, places))

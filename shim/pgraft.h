@@ -315,6 +315,9 @@ extern char *pgraft_in_data_dir(const char *name);
 
 /* ---- rewind.c, clone.c ---- */
 
+/* In the backup_label of a copy that pgraft has made. */
+#define PGRAFT_CLONE_LABEL "pgraft rejoin"
+
 extern PgraftStage pgraft_prepare_rewind(const char *source);
 extern PgraftStage pgraft_rewind(const char *source);
 extern bool pgraft_clone(const char *source);

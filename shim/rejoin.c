@@ -32,6 +32,7 @@
 #include "storage/fd.h"
 
 #define RECORD "database"
+#define RESTORED "restored"
 #define TASK "rejoin"
 #define OUTPUT "rejoin.log"
 
@@ -316,6 +317,39 @@ begin_as_standby(void)
 			 errhint("To start it as a server of its own, set \"pgraft.manage_replication\" to off, remove \"pgraft.role\" from postgresql.auto.conf, and remove standby.signal.")));
 }
 
+/* A rewind, and a copy that pgraft has just made, lose no acknowledged commit. */
+static bool
+is_restored(void)
+{
+	char		label[4096] = {0};
+	int			fd = open("backup_label", O_RDONLY | O_CLOEXEC);
+	ssize_t		size;
+
+	if (fd < 0)
+		return false;
+	size = read(fd, label, sizeof(label) - 1);
+	close(fd);
+	return size < 0 || (strstr(label, "\nBACKUP METHOD: pg_rewind\n") == NULL &&
+						strstr(label, "\nLABEL: " PGRAFT_CLONE_LABEL "\n") == NULL);
+}
+
+/*
+ * The cluster counts on commits that this member had, and a backup lacks.  Recovery
+ * removes backup_label, so a file in data_dir says it until the member has caught up.
+ */
+static void
+remember_restore(void)
+{
+	int			fd;
+
+	if (access(pgraft_in_data_dir(RECORD), F_OK) != 0 || !is_restored())
+		return;
+	fd = open(pgraft_in_data_dir(RESTORED), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0 || pg_fsync(fd) != 0 || close(fd) != 0)
+		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
+	fsync_fname(pgraft_data_dir_path(), true);
+}
+
 /*
  * In the postmaster, once the settings are known.
  */
@@ -330,6 +364,7 @@ pgraft_rejoin_install(void)
 		carry_out(&task);
 		replace_postmaster();
 	}
+	remember_restore();
 	begin_as_standby();
 	previous_startup_hook = shmem_startup_hook;
 	shmem_startup_hook = at_shmem_startup;

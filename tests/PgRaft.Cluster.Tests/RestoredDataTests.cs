@@ -64,6 +64,34 @@ public sealed class RestoredDataTests : ServerTest
         await cluster.FollowedAsync(primary, TimeSpan.FromSeconds(60));
     }
 
+    // Only nodes 1 and 3 had the commit, and node 1 has forgotten it.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_restored_primary_waits_for_the_standby_that_has_its_last_commit()
+    {
+        var cluster = await ManagedAsync();
+        var servers = cluster.Servers;
+        await BackUpAsync(servers[1]);
+        await servers[2].KillAsync();
+        await servers[1].ExecuteAsync("INSERT INTO probe VALUES (7)");
+        await Task.WhenAll(servers[1].KillAsync(), servers[3].KillAsync());
+
+        await RestoreAsync(servers[1]);
+        await servers[2].StartAsync();
+        var waited = System.Diagnostics.Stopwatch.StartNew();
+        await Poll.UntilAsync(
+            "a failover, or the time for one",
+            async () => waited.Elapsed.TotalSeconds > 10 || await servers[2].ScalarAsync<bool>(
+                "SELECT epoch > 1 AND phase = 'running' FROM pgraft.failover"));
+        await servers[3].TryStartAsync();
+
+        var primary = await cluster.PrimaryAsync();
+        Assert.Equal(1, await primary.ScalarAsync<long>("SELECT count(*) FROM probe WHERE i = 7"));
+        await cluster.FollowedAsync(primary, TimeSpan.FromSeconds(60));
+        string mark = Path.Combine(servers[1].DirectoryBeside, "restored");
+        await Poll.UntilAsync("node 1 counts again", () => Task.FromResult(!File.Exists(mark)));
+    }
+
     [Fact]
     public async Task A_standby_that_is_started_without_its_signal_file_stays_one()
     {

@@ -60,6 +60,7 @@ public static class LeaderDecision
         {
             EpochPhase.Vacant => Appoint(state, seen),
             EpochPhase.Promoting => IsHeard(state, seen, state.Primary)
+                && !WasRestoredSinceAppointed(state, seen)
                 ? default
                 : new LeaderAction(LeaderStep.EndEpoch),
             _ => Watch(state, seen),
@@ -121,7 +122,7 @@ public static class LeaderDecision
     {
         var heard = seen.Members.Where(m => IsHeard(state, seen, m)).ToArray();
         return heard.Any(m => m.Priority > 0 && IsNearEnough(state, m))
-            && state.IsCoveredBy([.. heard.Select(m => m.NodeId)]);
+            && Covers(state, seen, heard);
     }
 
     private static LeaderAction KeepQuorum(
@@ -162,7 +163,7 @@ public static class LeaderDecision
 
         var next = reported
             .Where(m => m.Priority > 0 && IsHeard(state, seen, m) && IsNearEnough(state, m)
-                && HasAll(state, reported, m))
+                && HasAll(state, seen, reported, m))
             .OrderByDescending(m => m.NodeId == state.Successor)
             .ThenByDescending(m => m.Report!.Value.AgreedLsn)
             .ThenByDescending(m => m.Priority)
@@ -176,13 +177,27 @@ public static class LeaderDecision
     // An acknowledged commit is on one of those whose reports cover it, and the candidate has all
     // that they have. Whoever has reported more, and is silent now, need not be waited for.
     private static bool HasAll(
-        FailoverState state, MemberObservation[] reported, MemberObservation candidate) =>
-        state.IsCoveredBy(
+        FailoverState state, LeaderObservations seen, MemberObservation[] reported,
+        MemberObservation candidate) => Covers(
+            state, seen,
             [
                 .. reported.Where(
-                    m => m.Report!.Value.AgreedLsn <= candidate.Report!.Value.AgreedLsn)
+                    m => m.Report!.Value.AgreedLsn <= candidate.Report!.Value.AgreedLsn),
+            ]);
+
+    // A restored server counts only together with all members: then there is no more to be had.
+    private static bool Covers(
+        FailoverState state, LeaderObservations seen, MemberObservation[] some) =>
+        state.IsCoveredBy(
+            [
+                .. some.Where(m => !m.IsRestored || some.Length == seen.Members.Count)
                     .Select(m => m.NodeId),
             ]);
+
+    // It has withdrawn the report for which it was appointed.
+    private static bool WasRestoredSinceAppointed(FailoverState state, LeaderObservations seen) =>
+        seen.Members.Any(
+            m => m.NodeId == state.Primary && m.IsRestored && m.Report?.Epoch != state.Epoch);
 
     /// <summary>What the commits of a server that is appointed now depend on. In strict mode too
     /// few may have reported; its commits wait for the others then.</summary>

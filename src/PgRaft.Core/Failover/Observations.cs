@@ -39,6 +39,10 @@ public sealed record MemberObservation
 
     /// <summary>Its server has a problem that would make it a bad primary.</summary>
     public bool HasProblem { get; init; }
+
+    /// <summary>Its data is a backup that has not caught up: it may lack commits that it once had.
+    /// </summary>
+    public bool IsRestored { get; init; }
 }
 
 /// <summary>The primary of a running epoch as it has described itself.</summary>

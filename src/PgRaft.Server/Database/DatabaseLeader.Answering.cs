@@ -44,10 +44,23 @@ internal sealed partial class DatabaseLeader
             }
 
             var answer = AnswerTo(report, _state.Failover);
+            if (last.Report is { IsRestored: true })
+            {
+                answer = answer with { CatchUpLsn = WalEndSince(last.HeardMs, report.Epoch) };
+            }
+
             Tell();
             return answer;
         }
     }
+
+    // With _gate held. 0 if the epoch's primary has not been heard since then.
+    private ulong WalEndSince(long sinceMs, long epoch) =>
+        _state.Failover is { Phase: EpochPhase.Running } state && state.Epoch == epoch
+            && _heard.TryGetValue(state.Primary, out var primary) && primary.HeardMs >= sinceMs
+            && primary.Report.Role == ServerRole.Primary
+            ? primary.Report.EndLsn
+            : 0;
 
     // With _gate held. One after another, as long as the rest is a majority. Of two members both
     // are needed, whatever they wait for.

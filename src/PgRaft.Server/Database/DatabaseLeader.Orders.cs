@@ -24,6 +24,9 @@ internal sealed partial class DatabaseLeader
         + "pgraft.replication_conninfo lacks REPLICATION, or the primary's pg_hba.conf lacks an "
         + "entry";
 
+    private const string Restored =
+        "it was restored from a backup, and may lack acknowledged commits until it has caught up";
+
     // Under _gate.
     private long _lossAcceptedIn;
     private long _lossAcceptedMs;
@@ -238,7 +241,8 @@ internal sealed partial class DatabaseLeader
                     StatusCode.WrongState, "no other server is available to become the primary");
             }
 
-            if (!acceptsLoss && !state.IsCoveredBy(heard))
+            int[] covering = [.. heard.Where(id => !_heard[id].Report.IsRestored)];
+            if (!acceptsLoss && !state.IsCoveredBy(covering))
             {
                 var missing = state.Quorums.SelectMany(q => q.Standbys).Append(state.Primary)
                     .Distinct().Except(heard).Order();
@@ -313,7 +317,9 @@ internal sealed partial class DatabaseLeader
             isStandby ? SyncOf(state, member.NodeId) : null,
             $"{report.Host}:{report.Port.ToString(CultureInfo.InvariantCulture)}",
             report.Note ?? (state.Successor == member.NodeId ? "takes over"
+                : report.IsRestored && member.NodeId == state.Primary ? Restored
                 : isStandby && IsWithoutWal(state, member.NodeId) ? NoWal
+                : report.IsRestored ? Restored
                 : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
                 : report.StalledMs > StalledMs ? "its disk is stalled"
                 : report.Problem));

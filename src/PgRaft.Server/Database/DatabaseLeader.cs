@@ -416,6 +416,7 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
                 ? Math.Max(0, (long)(_walEndLsn - report.EndLsn))
                 : 0,
             HasProblem = report.Problem is not null,
+            IsRestored = report.IsRestored,
         };
     }
 }

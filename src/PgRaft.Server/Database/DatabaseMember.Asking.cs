@@ -199,6 +199,7 @@ internal sealed partial class DatabaseMember
             IsEnding = seen.IsEnding && (_drainedLsn != 0 || seen.Role != ServerRole.Primary),
             StalledMs = seen.StalledMs,
             IsIncomplete = seen.IsIncomplete,
+            IsRestored = _isRestored,
             WantsToLeave = _wantsToLeave,
             Problem = _problems.Find(seen, _database.NowMs),
             Note = _note,

@@ -78,6 +78,7 @@ internal sealed partial class DatabaseMember : IAsyncDisposable
     public void Start()
     {
         _record = MemberRecord.Read(_nodeOptions.DataDirectory);
+        LearnOfRestore();
         _node.StatusChanged += OnStatusChanged;
         _running = Task.Run(RunAsync);
     }
@@ -108,6 +109,7 @@ internal sealed partial class DatabaseMember : IAsyncDisposable
         {
             MemberRecord.Delete(_nodeOptions.DataDirectory);
             _record = null;
+            ForgetRestore();
             if ((await _database.LookAsync().ConfigureAwait(false)).Role == ServerRole.Primary)
             {
                 // Its commits would go on waiting for standbys, and the next start be closed.
@@ -296,6 +298,7 @@ internal sealed partial class DatabaseMember : IAsyncDisposable
             InForce = _inForce,
         });
         LearnLine(state, seen, history);
+        WatchCatchUp(state, seen, history);
         if (step is MemberStep.Wait or MemberStep.Follow && IsTooFarBehind(state, seen))
         {
             step = MemberStep.Clone;
@@ -305,7 +308,7 @@ internal sealed partial class DatabaseMember : IAsyncDisposable
         {
             case MemberStep.Report:
                 return await PromiseAsync(state, seen).ConfigureAwait(false);
-            case MemberStep.Promote:
+            case MemberStep.Promote when !_isRestored || _record.ReportedEpoch == state.Epoch:
                 return await PromoteAsync(state, seen).ConfigureAwait(false);
             case MemberStep.Register:
                 KeepEpoch(state, history);

@@ -80,6 +80,9 @@ internal sealed record DatabaseReport
     /// <summary>Whether a copy needs more WAL before it can be promoted.</summary>
     public bool IsIncomplete { get; init; }
 
+    /// <summary>Whether its data is a backup that has not caught up yet.</summary>
+    public bool IsRestored { get; init; }
+
     /// <summary>Why another server had better be the primary, for people; null = no reason.
     /// </summary>
     public string? Problem { get; init; }
@@ -118,6 +121,10 @@ internal sealed record DatabaseAnswer
 
     /// <summary>How far the primary's WAL is.</summary>
     public ulong PrimaryEndLsn { get; init; }
+
+    /// <summary>For a restored server: where the WAL of its epoch's primary ended at a moment after
+    /// the restore; 0 = not known.</summary>
+    public ulong CatchUpLsn { get; init; }
 
     /// <summary>All members, for people.</summary>
     public DatabaseRow[]? Members { get; init; }
