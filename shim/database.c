@@ -457,6 +457,8 @@ pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
 		refuse(seen, "cannot cut off a torn record");
 		return false;
 	}
+	if (access("standby.signal", F_OK) == 0)	/* it may be root's, and not writable */
+		return true;
 	fd = open("standby.signal", O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
 	if (fd < 0 || pg_fsync(fd) != 0 || close(fd) != 0)
 		refuse(seen, "cannot write standby.signal");
