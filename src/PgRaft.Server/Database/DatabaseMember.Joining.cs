@@ -11,6 +11,7 @@ internal sealed partial class DatabaseMember
     private const int StuckMs = 10_000;
 
     private bool _wantsToLeave;
+    private bool _mustRestart;
     private long _joinedEpoch;
     private ulong _standingLsn;
     private long _standingSinceMs;
@@ -56,13 +57,17 @@ internal sealed partial class DatabaseMember
             Keep(_record with { Epoch = state.Epoch });
         }
 
-        if (!isPrimary && step == MemberStep.Follow && !seen.IsTorn)
+        bool canFollow = !isPrimary && step == MemberStep.Follow && !seen.IsTorn;
+        if (canFollow && !_record.Following.SequenceEqual(state.Line.Timelines))
         {
-            if (!_record.Following.SequenceEqual(state.Line.Timelines))
-            {
-                Keep(_record with { Following = state.Line.Timelines });
-            }
+            // Only once: an archive could bring the files back at each restart.
+            _mustRestart |= TimelineFiles.RemoveAbandoned(
+                _databaseDirectory, state.Line, Math.Max(seen.EndLsn, seen.NeededLsn));
+            Keep(_record with { Following = state.Line.Timelines });
+        }
 
+        if (canFollow && !_mustRestart)
+        {
             await SetRoleAsync(new RoleSettings(
                 state.Epoch, state.Primary,
                 _options.ConnInfoOf(host, _answer.PrimaryPort, SelfId, state.Epoch)))

@@ -40,6 +40,35 @@ internal static class TimelineFiles
         })]);
     }
 
+    /// <summary>Removes the files of timelines after a standby's own, if the newest of them is not
+    /// the cluster's: PostgreSQL aims at that one.</summary>
+    /// <param name="databaseDirectory">PostgreSQL's data directory.</param>
+    /// <param name="line">The cluster's timelines.</param>
+    /// <param name="endLsn">End of the WAL that the standby has or needs, all on the line.</param>
+    /// <returns>Whether there were any. PostgreSQL forgets them only in a restart.</returns>
+    public static bool RemoveAbandoned(string databaseDirectory, TimelineHistory line, ulong endLsn)
+    {
+        string wal = Path.Combine(databaseDirectory, "pg_wal");
+        int own = line.Timelines.Last(t => t.StartLsn < endLsn).Number;
+        string[] later = Directory.Exists(wal)
+            ? [.. Directory.GetFiles(wal).Where(path => TimelineOf(path) > own)]
+            : [];
+        int newest = later.Where(IsHistory).Select(TimelineOf).DefaultIfEmpty().Max();
+        if (newest == 0 || Read(databaseDirectory, newest, line.Timelines, 0).Timelines
+            .All(t => line.Timelines.Contains(t)))
+        {
+            return false;
+        }
+
+        // The newest history last, so that a removal that is cut short is repeated.
+        foreach (string path in later.OrderBy(IsHistory).ThenBy(TimelineOf))
+        {
+            File.Delete(path);
+        }
+
+        return true;
+    }
+
     /// <summary>Two hexadecimal numbers with a slash between, as PostgreSQL writes it.</summary>
     public static ulong ParseLsn(string text)
     {
@@ -54,6 +83,15 @@ internal static class TimelineFiles
             ? ((ulong)high << 32) | low
             : throw new InvalidDataException($"\"{text}\" is not a position in the WAL");
     }
+
+    private static bool IsHistory(string path) => Path.GetExtension(path) == ".history";
+
+    // Of a file in pg_wal; 0 = it has none.
+    private static int TimelineOf(string path) => Path.GetFileName(path) is { Length: > 8 } name
+        && int.TryParse(
+            name.AsSpan(0, 8), NumberStyles.HexNumber, CultureInfo.InvariantCulture, out int number)
+        ? number
+        : 0;
 
     private static IEnumerable<string> LinesOf(string databaseDirectory, int timeline)
     {
