@@ -137,7 +137,7 @@ check_line_length()
 check_test_names()
 {
     sources '*.cs' -- tests/PgRaft.Consensus.Tests | xargs -r awk '/^ *\[(Fact|Theory)/ { is_test = 1 }
-        is_test && /^ *public / {
+        is_test && /^ *(public|internal) / {
             if (/(Task|void) [A-Za-z0-9]+\(/) { print FILENAME ":" FNR ": " $0; bad = 1 }
             is_test = 0 }
         END { exit bad }'

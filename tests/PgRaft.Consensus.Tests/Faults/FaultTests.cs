@@ -67,7 +67,7 @@ public sealed class FaultTests
     [InlineData(Sabotage.CompareIgnored, "key 'c")]
     [InlineData(Sabotage.FenceIgnored, "(log)")]
     [InlineData(Sabotage.ForgedConsent, "lease exclusivity")]
-    internal async Task SabotageIsCaught(Sabotage sabotage, string check)
+    internal async Task Sabotage_is_caught(Sabotage sabotage, string check)
     {
         var summary = new FaultSummary { Keeps = false };
         for (int seed = 1; seed <= ControlRuns; seed++)

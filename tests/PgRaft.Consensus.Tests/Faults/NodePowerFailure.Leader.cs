@@ -18,7 +18,7 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal async Task WhatALeaderAcknowledgedIsOnAllInTheEnd(Survival survival)
+    internal async Task What_a_leader_acknowledged_is_on_all_in_the_end(Survival survival)
     {
         await using var cluster = new TestCluster { ElectionTimeout = LeaderTimeoutMs };
         cluster.Runtime = cluster.Runtime with { SnapshotIntervalEntries = 8, MaxLogEntries = 4 };

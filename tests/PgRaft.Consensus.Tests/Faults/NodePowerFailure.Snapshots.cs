@@ -17,7 +17,7 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal async Task ASnapshotIsInstalledWhollyOrNotAtAll(Survival survival)
+    internal async Task A_snapshot_is_installed_wholly_or_not_at_all(Survival survival)
     {
         var states = new Dictionary<long, string> { [0] = HashOf(new StateMachine()) };
         await _points.RunAsync(

@@ -162,7 +162,7 @@ public sealed class BackupFileTests
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Everything)]
     [InlineData(Survival.Random)]
-    internal void APowerFailureLeavesAWholeFileOrNone(Survival survival)
+    internal void A_power_failure_leaves_a_whole_file_or_none(Survival survival)
     {
         for (int step = 1; step < MaxSteps; step++)
         {

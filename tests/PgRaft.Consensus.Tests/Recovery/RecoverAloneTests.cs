@@ -265,7 +265,7 @@ public sealed class RecoverAloneTests
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Everything)]
     [InlineData(Survival.Random)]
-    internal async Task APowerFailureLeavesTheOldConfigurationOrTheNew(Survival survival)
+    internal async Task A_power_failure_leaves_the_old_configuration_or_the_new(Survival survival)
     {
         bool[] seen = [false, false];
         for (int step = 1; step < MaxSteps; step++)

@@ -210,7 +210,7 @@ public sealed class RestoreTests : IDisposable
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Everything)]
     [InlineData(Survival.Random)]
-    internal async Task APowerFailureLeavesNothingOrAll(Survival survival)
+    internal async Task A_power_failure_leaves_nothing_or_all(Survival survival)
     {
         bool[] seen = [false, false];
         for (int step = 1; step < MaxSteps; step++)
