@@ -85,8 +85,12 @@ public sealed class PrimaryProblemTests : ServerTest
 
         Assert.NotEqual(cluster.Servers[1], await cluster.PrimaryAsync());
         disk.Free();
+
+        // It still runs if it has handed over before the disk stopped it.
         await Poll.UntilAsync(
-            "the server runs", () => cluster.Servers[1].TryStartAsync(), r => r.Status == 0);
+            "the server runs",
+            async () => ServerProcesses.Exists(cluster.Servers[1].Postmaster)
+                || (await cluster.Servers[1].TryStartAsync()).Status == 0);
         await cluster.FollowedAsync(await cluster.PrimaryAsync(), TimeSpan.FromSeconds(60));
         Assert.Empty(await load.LostOnAsync(cluster.Servers[1]));
     }
