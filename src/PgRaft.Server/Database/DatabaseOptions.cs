@@ -9,6 +9,11 @@ namespace PgRaft.Server.Database;
 internal sealed record DatabaseOptions(
     bool IsManaged = false, int Priority = 1, string Address = "", string ConnInfo = "")
 {
+    // A WAL receiver has no timeout while it logs in: on a lost connection it would wait for two
+    // hours. The operator's own values come later in the string, and count.
+    private const string Keepalives =
+        "keepalives_idle=5 keepalives_interval=2 keepalives_count=10 tcp_user_timeout=25000";
+
     /// <summary>Where standbys reach this server.</summary>
     public (string Host, int Port) PlaceOf(string memberHost, int postgresPort)
     {
@@ -29,8 +34,8 @@ internal sealed record DatabaseOptions(
     /// <summary>What a standby needs to follow a primary.</summary>
     public string ConnInfoOf(string host, int port, int nodeId, long epoch) => string.Create(
         System.Globalization.CultureInfo.InvariantCulture,
-        $"{ConnInfo} host='{Escaped(host)}' port={port} application_name=pgraft_{nodeId}_{epoch}")
-        .TrimStart();
+        $"{Keepalives} {ConnInfo} host='{Escaped(host)}' port={port} "
+        + $"application_name=pgraft_{nodeId}_{epoch}");
 
     /// <summary>Where to copy a primary's data from: whichever server takes writes.</summary>
     /// <param name="addresses">Of the servers, as host:port.</param>

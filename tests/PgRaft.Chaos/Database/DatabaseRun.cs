@@ -58,9 +58,6 @@ internal sealed class DatabaseRun(
     // Without syncs none can hang. Recycled WAL takes little of a disk that is to run full.
     private static void UseDisk(TestServer server, Preload? disk)
     {
-        // A WAL receiver whose connection is lost while it logs in would wait for two hours.
-        server.Settings["pgraft.replication_conninfo"] =
-            $"'user={TestRun.SuperUser} keepalives_idle=5 keepalives_interval=2'";
         server.Settings["max_wal_size"] = "96MB";
         if (disk is not null)
         {
