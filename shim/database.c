@@ -248,6 +248,24 @@ find_oldest_wal(void)
 	return oldest * wal_segment_size;
 }
 
+/*
+ * Flushes all WAL, and returns the end of its last record.  The flushed position may lie
+ * inside a later one, which a successor cannot replay: it would seem to lack commits.
+ */
+static XLogRecPtr
+flush_whole_records(void)
+{
+	XLogRecPtr	end = GetXLogInsertRecPtr();
+
+	/* The next record begins after a page header, which is not written yet. */
+	if (XLogSegmentOffset(end, wal_segment_size) == SizeOfXLogLongPHD)
+		end -= SizeOfXLogLongPHD;
+	else if (end % XLOG_BLCKSZ == SizeOfXLogShortPHD)
+		end -= SizeOfXLogShortPHD;
+	XLogFlush(end);
+	return end;
+}
+
 static void
 look_at_primary(PgraftDatabase *seen)
 {
@@ -262,16 +280,11 @@ look_at_primary(PgraftDatabase *seen)
 	}
 	seen->oldest_lsn = oldest;
 
-	/*
-	 * While no commit may begin, what is left is the end of those that were rolled back.
-	 * The first call writes whole pages, the second the rest.
-	 */
+	/* While no commit may begin, what is left is the end of those that were rolled back. */
 	if (__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_ACQUIRE) & PGRAFT_PERMIT_HELD)
-	{
-		(void) XLogBackgroundFlush();
-		(void) XLogBackgroundFlush();
-	}
-	seen->end_lsn = pgraft_flushed_lsn();
+		seen->end_lsn = flush_whole_records();
+	else
+		seen->end_lsn = pgraft_flushed_lsn();
 	seen->stalled_ms = pgraft_stalled_ms(seen->end_lsn);
 	seen->timeline = (int32) pgraft_timeline();
 	seen->has_checkpoint = has_checkpoint(seen->timeline);

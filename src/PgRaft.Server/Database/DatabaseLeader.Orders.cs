@@ -68,6 +68,16 @@ internal sealed partial class DatabaseLeader
         }
 
         await WaitForPrimaryAsync(state, successor, token).ConfigureAwait(false);
+
+        // The successor may have failed after the epoch had ended.
+        int primary = _state.Failover!.Primary;
+        if (primary == state.Primary || (targetId != 0 && primary != targetId))
+        {
+            throw new PgraftException(
+                StatusCode.WrongState,
+                string.Create(CultureInfo.InvariantCulture, $"node {successor} did not take over"),
+                $"Node {primary} is the primary now.", "Look at pgraft.cluster, and try again.");
+        }
     }
 
     /// <summary>Refuses to remove a primary that a standby could replace in order.</summary>
