@@ -1,6 +1,6 @@
 // The connections to one other node and what was learned over them. A connection that broke is made
 // again, also when nothing is to be sent: a follower has no other way to learn that a member is
-// back, and would say permanently that it cannot be reached.
+// back, and would keep saying that it cannot be reached.
 // Threading: any thread. Failure: see PeerChannel.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Leadership;

@@ -2,7 +2,7 @@
 // the engine's rounds find nothing to do.
 //
 // A vote is one short try, and a silent voter is not waited for once the others have decided,
-// because the engine waits permanentlyybody's answer (hazard 6).
+// because the engine waits for every answer (hazard 6).
 // Threading: any thread. Failure: MemberUnavailableException.
 using DotNext.IO;
 using DotNext.Net.Cluster;

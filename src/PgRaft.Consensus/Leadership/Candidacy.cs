@@ -86,7 +86,7 @@ internal sealed partial class Candidacy(
         }
     }
 
-    // Once until a leader is known again: without a majority a voter tries permanently.
+    // Once until a leader is known again: without a majority a voter keeps trying.
     private void SayElectionTimeout()
     {
         if (IsTransferCandidate() || loop.View.LeaderTerm is not null

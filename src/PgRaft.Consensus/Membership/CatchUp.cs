@@ -32,7 +32,7 @@ internal sealed class CatchUp(NodeOptions options, EngineLog log, ConsensusLoop 
         while (Stopwatch.GetElapsedTime(start) > MaxWait / 5);
     }
 
-    /// <summary>Waits permanentlyything, and for a sign of life that is newer than the call: one
+    /// <summary>Waits for everything, and for a sign of life that is newer than the call: one
     /// that has just died may have everything too.</summary>
     public async Task WhollyAsync(long term, RemoteMember target, CancellationToken token)
     {

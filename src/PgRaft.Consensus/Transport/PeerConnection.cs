@@ -55,7 +55,7 @@ internal sealed class PeerConnection : IAsyncDisposable
     /// <summary>Sends a request and waits for its answer.</summary>
     /// <param name="type">What it is.</param>
     /// <param name="request">Its body. On a connection for clients it belongs to the call
-    /// permanently. </param>
+    /// permanently.</param>
     /// <param name="token">Ends the waiting.</param>
     public async Task<ReadOnlyMemory<byte>> CallAsync(
         MessageType type, FrameWriter request, CancellationToken token)

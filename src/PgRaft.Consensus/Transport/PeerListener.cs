@@ -78,7 +78,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
         _bound.FirstOrDefault(address => !LocalAddresses.Have(address));
 
     /// <summary>Binds and starts accepting.</summary>
-    /// <param name="host">Host name, IP address, or "*" permanentlyy address.</param>
+    /// <param name="host">Host name, IP address, or "*" for every address.</param>
     /// <param name="port">TCP port.</param>
     /// <param name="token">Ends name resolution.</param>
     /// <exception cref="PgraftException">The address cannot be bound.</exception>

@@ -11,7 +11,7 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal Task AFoundingByCallIsDoneOrNot(Survival survival) => _points.RunAsync(
+    internal Task A_founding_by_call_is_done_or_not(Survival survival) => _points.RunAsync(
         least: 8,
         async sync =>
         {
@@ -47,7 +47,7 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal Task AFoundingBySettingsIsDoneOrNot(Survival survival) => _points.RunAsync(
+    internal Task A_founding_by_settings_is_done_or_not(Survival survival) => _points.RunAsync(
         least: 5,
         async sync =>
         {
@@ -74,7 +74,8 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal Task AFoundingFromACorrectedListIsDoneOrNot(Survival survival) => _points.RunAsync(
+    internal Task A_founding_from_a_corrected_list_is_done_or_not(
+        Survival survival) => _points.RunAsync(
         least: 5,
         async sync =>
         {

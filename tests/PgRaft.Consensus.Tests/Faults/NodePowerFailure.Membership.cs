@@ -14,7 +14,8 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal Task AFollowersConfigurationIsThatOfItsLog(Survival survival) => _points.RunAsync(
+    internal Task A_followers_configuration_is_that_of_its_log(
+        Survival survival) => _points.RunAsync(
         least: 10,
         async sync =>
         {
@@ -38,7 +39,8 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal Task AMemberThatWasAddedOrRemovedStaysSo(Survival survival) => _points.RunAsync(
+    internal Task A_member_that_was_added_or_removed_stays_so(
+        Survival survival) => _points.RunAsync(
         least: 6,
         async sync =>
         {

@@ -15,7 +15,7 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal Task WhatTheOnlyVoterAcknowledgedIsThere(Survival survival) => _points.RunAsync(
+    internal Task What_the_only_voter_acknowledged_is_there(Survival survival) => _points.RunAsync(
         least: 20,
         async sync =>
         {
@@ -39,7 +39,8 @@ public abstract partial class NodePowerFailure
     [Theory]
     [InlineData(Survival.Nothing)]
     [InlineData(Survival.Random)]
-    internal Task WhatAFollowerVotedAndAcknowledgedIsThere(Survival survival) => _points.RunAsync(
+    internal Task What_a_follower_voted_and_acknowledged_is_there(
+        Survival survival) => _points.RunAsync(
         least: 15,
         async sync =>
         {
