@@ -225,47 +225,6 @@ has_checkpoint(int32 timeline)
 	return last == timeline;
 }
 
-/* The first WAL file that is still there, whatever timeline it is of. */
-static XLogRecPtr
-find_oldest_wal(void)
-{
-	DIR		   *dir = AllocateDir(XLOGDIR);
-	struct dirent *entry;
-	XLogSegNo	oldest = 0;
-
-	while ((entry = ReadDirExtended(dir, XLOGDIR, LOG)) != NULL)
-	{
-		TimeLineID	timeline;
-		XLogSegNo	segment;
-
-		if (!IsXLogFileName(entry->d_name))
-			continue;
-		XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
-		if (oldest == 0 || segment < oldest)
-			oldest = segment;
-	}
-	FreeDir(dir);
-	return oldest * wal_segment_size;
-}
-
-/*
- * Flushes all WAL, and returns the end of its last record.  The flushed position may lie
- * inside a later one, which a successor cannot replay: it would seem to lack commits.
- */
-static XLogRecPtr
-flush_whole_records(void)
-{
-	XLogRecPtr	end = GetXLogInsertRecPtr();
-
-	/* The next record begins after a page header, which is not written yet. */
-	if (XLogSegmentOffset(end, wal_segment_size) == SizeOfXLogLongPHD)
-		end -= SizeOfXLogLongPHD;
-	else if (end % XLOG_BLCKSZ == SizeOfXLogShortPHD)
-		end -= SizeOfXLogShortPHD;
-	XLogFlush(end);
-	return end;
-}
-
 static void
 look_at_primary(PgraftDatabase *seen)
 {
@@ -275,14 +234,14 @@ look_at_primary(PgraftDatabase *seen)
 	if (pgraft_boot_ms() >= next_look_ms)
 	{
 		pgraft_drop_slots_left();
-		oldest = find_oldest_wal();
+		oldest = pgraft_find_oldest_wal();
 		next_look_ms = pgraft_boot_ms() + OLDEST_WAL_MS;
 	}
 	seen->oldest_lsn = oldest;
 
 	/* While no commit may begin, what is left is the end of those that were rolled back. */
 	if (__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_ACQUIRE) & PGRAFT_PERMIT_HELD)
-		seen->end_lsn = flush_whole_records();
+		seen->end_lsn = pgraft_flush_whole_records();
 	else
 		seen->end_lsn = pgraft_flushed_lsn();
 	seen->stalled_ms = pgraft_stalled_ms(seen->end_lsn);

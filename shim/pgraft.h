@@ -275,6 +275,11 @@ typedef struct PgraftSetting
 
 extern bool pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed);
 
+/* ---- primary_wal.c ---- */
+
+extern XLogRecPtr pgraft_find_oldest_wal(void);
+extern XLogRecPtr pgraft_flush_whole_records(void);
+
 /* ---- torn_record.c ---- */
 
 extern bool pgraft_has_torn_record(XLogRecPtr end, TimeLineID timeline);
