@@ -423,7 +423,9 @@ pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
 			refuse(seen, "cannot write to pgraft.data_dir");
 		return seen->status == PGRAFT_OK;
 	}
-	if (GetRecoveryState() == RECOVERY_STATE_ARCHIVE && pgraft_has_torn_record(replayed, timeline) &&
+
+	/* Only where replay was seen to wait: elsewhere the rest of the record is there. */
+	if (GetRecoveryState() == RECOVERY_STATE_ARCHIVE && pgraft_is_torn(replayed, timeline, false) &&
 		!pgraft_cut_torn_record(replayed, timeline))
 	{
 		refuse(seen, "cannot cut off a torn record");

@@ -282,7 +282,6 @@ extern XLogRecPtr pgraft_flush_whole_records(void);
 
 /* ---- torn_record.c ---- */
 
-extern bool pgraft_has_torn_record(XLogRecPtr end, TimeLineID timeline);
 extern bool pgraft_is_torn(XLogRecPtr end, TimeLineID timeline, bool is_waiting);
 extern bool pgraft_cut_torn_record(XLogRecPtr end, TimeLineID timeline);
 

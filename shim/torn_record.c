@@ -52,8 +52,8 @@ open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags)
  * used again has older records there, which are further from the one before them.
  * A record's length does not count the headers of the pages that it continues on.
  */
-bool
-pgraft_has_torn_record(XLogRecPtr end, TimeLineID timeline)
+static bool
+has_torn_record(XLogRecPtr end, TimeLineID timeline)
 {
 	XLogRecPtr	start = next_record(end);
 	uint32		offset = XLogSegmentOffset(start, wal_segment_size);
@@ -82,7 +82,7 @@ pgraft_is_torn(XLogRecPtr end, TimeLineID timeline, bool is_waiting)
 	static XLogRecPtr torn_at = InvalidXLogRecPtr;
 
 	if (is_waiting)
-		torn_at = pgraft_has_torn_record(end, timeline) ? end : InvalidXLogRecPtr;
+		torn_at = has_torn_record(end, timeline) ? end : InvalidXLogRecPtr;
 	return torn_at != InvalidXLogRecPtr && torn_at == end;
 }
 

@@ -38,6 +38,8 @@ internal sealed partial class DatabaseMember
             return false;
         }
 
+        // Without the files that it has removed, its history is known only after the restart.
+        step = _mustRestart ? MemberStep.Follow : step;
         bool isPrimary = seen.Role == ServerRole.Primary;
 
         // How much WAL a standby has is known once it gets no more, from whomever.
