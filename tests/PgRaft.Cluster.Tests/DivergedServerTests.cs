@@ -79,7 +79,7 @@ public sealed class DivergedServerTests : ServerTest
             var refused = await ConnectAsStandbyAsync(primary, other);
             Assert.NotEqual(0, refused.Status);
             Assert.Contains(
-                $"follows the primary of epoch {other}, which this server is not",
+                $"asks for the primary of epoch {other}, but this server is not that primary",
                 refused.Output, StringComparison.Ordinal);
         }
 

@@ -186,7 +186,7 @@ public sealed partial class HealthTests : ServerTest
             "the timeout is named",
             () => leader.RowsAsync(
                 "SELECT severity, finding, advice FROM pgraft.settings_check "
-                + "WHERE name = 'pgraft.election_timeout' AND finding LIKE 'short for%'"),
+                + "WHERE name = 'pgraft.election_timeout' AND finding LIKE 'too short for%'"),
             rows => rows.Count == 1
                 && ShortFor().Match(rows[0]) is { Success: true } match
                 && double.Parse(match.Groups[1].Value, CultureInfo.InvariantCulture)
