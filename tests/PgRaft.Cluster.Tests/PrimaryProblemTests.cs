@@ -12,8 +12,10 @@ public sealed class PrimaryProblemTests : ServerTest
     private const int HandsOver = 2068;
     private const long NearlyFull = 60 << 20;
 
-    [Fact]
-    public async Task A_primary_whose_disk_hangs_is_replaced_and_joins_when_it_is_back()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_primary_whose_disk_hangs_is_replaced_and_joins_when_it_is_back(bool walOnly)
     {
         var preload = await Preload.CreateAsync();
         var cluster = await ManagedCluster.StartAsync(configure: s =>
@@ -25,7 +27,7 @@ public sealed class PrimaryProblemTests : ServerTest
         await using var load = await InsertLoad.StartAsync(cluster);
 
         long began = Stopwatch.GetTimestamp();
-        preload.HangSyncs(true);
+        preload.HangSyncs(true, walOnly);
         await load.GoesOnAsync();
         var pause = load.LongestPauseSince(began);
         Note($"no insert acknowledged for {pause.TotalMilliseconds:0} ms");

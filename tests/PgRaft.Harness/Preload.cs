@@ -88,10 +88,12 @@ internal sealed class Preload
 
     /// <summary>Makes every fsync and fdatasync of the server wait from now on, as those of a disk
     /// that hangs, or lets them go on.</summary>
-    public void HangSyncs(bool hang)
+    /// <param name="hang">False lets them go on.</param>
+    /// <param name="walOnly">Only those of WAL, as if that had a disk of its own.</param>
+    public void HangSyncs(bool hang, bool walOnly = false)
     {
         Write(4 * sizeof(long), 0);
-        Write(2 * sizeof(long), hang ? 1 : 0);
+        Write(2 * sizeof(long), !hang ? 0 : walOnly ? 2 : 1);
     }
 
     /// <summary>How many syncs have been held up since they hang.</summary>

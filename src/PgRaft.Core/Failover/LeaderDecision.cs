@@ -86,14 +86,21 @@ public static class LeaderDecision
     public static bool IsNearEnough(FailoverState state, MemberObservation member) =>
         state.Mode != SyncMode.Async || member.LagBytes <= state.MaxLagBytes;
 
+    /// <summary>Whether the epoch ends if its primary fails now.</summary>
+    public static bool MayReplacePrimary(FailoverState state, LeaderObservations seen)
+    {
+        // Reports only help if one of those who give them can be promoted.
+        var heard = seen.Members.Where(m => IsHeard(state, seen, m)).ToArray();
+        return !seen.IsPaused && heard.Any(m => m.Priority > 0 && IsNearEnough(state, m))
+            && Covers(state, seen, heard);
+    }
+
     private static LeaderAction Watch(FailoverState state, LeaderObservations seen)
     {
         if (seen.Primary is not { IsLeaving: false, IsStalled: false } primary
             || seen.NowMs - primary.RenewedMs > state.FailoverAfterMs)
         {
-            return !seen.IsPaused && CanReplacePrimary(state, seen)
-                ? new LeaderAction(LeaderStep.EndEpoch)
-                : default;
+            return MayReplacePrimary(state, seen) ? new LeaderAction(LeaderStep.EndEpoch) : default;
         }
 
         if (state.Successor != 0)
@@ -116,14 +123,6 @@ public static class LeaderDecision
         FailoverState state, LeaderObservations seen, PrimaryObservation primary) =>
         seen.Members.Any(m => m.NodeId == state.Successor && m.FollowsEpoch == state.Epoch
             && m.FlushedLsn >= primary.WalEndLsn && IsHeard(state, seen, m));
-
-    // Reports only help if one of those who give them can be promoted.
-    private static bool CanReplacePrimary(FailoverState state, LeaderObservations seen)
-    {
-        var heard = seen.Members.Where(m => IsHeard(state, seen, m)).ToArray();
-        return heard.Any(m => m.Priority > 0 && IsNearEnough(state, m))
-            && Covers(state, seen, heard);
-    }
 
     private static LeaderAction KeepQuorum(
         FailoverState state, LeaderObservations seen, PrimaryObservation primary)

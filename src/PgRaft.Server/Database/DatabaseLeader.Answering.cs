@@ -108,15 +108,16 @@ internal sealed partial class DatabaseLeader
             return new DatabaseAnswer();
         }
 
-        int permitMs = Math.Min(PermitMs(state), _longestPermitMs);
-        bool mayCommit = !report.IsEnding && LeaderDecision.MayWrite(state, new ServerObservation
+        int permitMs = (int)Math.Clamp(StallLeftMs(state) ?? PermitMs(state), 0, _longestPermitMs);
+        var server = new ServerObservation
         {
             NodeId = report.NodeId,
             Epoch = report.Epoch,
             IsPrimary = report.Role == ServerRole.Primary,
             History = new TimelineHistory(report.Timeline),
             EndLsn = report.EndLsn,
-        });
+        };
+        bool mayCommit = !report.IsEnding && permitMs > 0 && LeaderDecision.MayWrite(state, server);
         if (mayCommit)
         {
             _renewedMs = NowMs;

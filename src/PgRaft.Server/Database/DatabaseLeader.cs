@@ -166,6 +166,7 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
     {
         FailoverState? before;
         FailoverState? next;
+        bool mustYield;
         lock (_gate)
         {
             if (_term != term)
@@ -176,11 +177,16 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
             Begin(term);
             before = _state.Failover;
             next = before is null ? Founded() : After(before);
+            mustYield = before is not null && next is null && MustYield(before, term);
         }
 
         if (next is not null)
         {
             await ProposeAsync(before, next).ConfigureAwait(false);
+        }
+        else if (mustYield)
+        {
+            await YieldAsync().ConfigureAwait(false);
         }
     }
 
@@ -252,7 +258,6 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
     // The state after the next step; null = none is due.
     private FailoverState? After(FailoverState state)
     {
-        var members = ObservationsOf(state).ToArray();
         var primary = _heard.TryGetValue(state.Primary, out var heard) ? heard.Report : null;
         if (state.Phase == EpochPhase.Promoting && primary is
             { Role: ServerRole.Primary, History: { } history } && primary.Epoch == state.Epoch)
@@ -273,9 +278,7 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
             return state with { Successor = 0 };
         }
 
-        var seen = new LeaderObservations(
-            NowMs, _permitsEndMs, members, PrimaryOf(state, primary), _stateSinceMs + PatienceMs,
-            state.PausedUntilMs > DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        var seen = ObservationsOfAll(state, primary);
         if (_lossAcceptedIn == state.Epoch && state.Phase == EpochPhase.Vacant)
         {
             return AppointedWithLoss(state, seen);
@@ -363,6 +366,13 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
         Math.Max(_epochSinceMs, _termSinceMs), _followedMs.GetValueOrDefault(nodeId));
 
     // With _gate held.
+    private LeaderObservations ObservationsOfAll(FailoverState state, DatabaseReport? primary) =>
+        new(
+            NowMs, _permitsEndMs, [.. ObservationsOf(state)], PrimaryOf(state, primary),
+            _stateSinceMs + PatienceMs,
+            state.PausedUntilMs > DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+
+    // With _gate held.
     private IEnumerable<MemberObservation> ObservationsOf(FailoverState state) =>
         _node.GetMembers().Select(m => ObservationOf(state, m.Address.NodeId));
 
@@ -400,7 +410,7 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
         {
             NodeId = nodeId,
             HeardMs = heard.HeardMs,
-            Priority = isOurs ? report.Priority : 0,
+            Priority = isOurs && !IsStalling(state, report) ? report.Priority : 0,
             Report = isOurs && report.ReportedEpoch != 0
                 ? new ServerReport(report.ReportedEpoch, report.ReportedLsn)
                 : null,

@@ -32,7 +32,8 @@ internal sealed partial class DatabaseFaults(
         ("freeze-replication", (f, s) => f.FreezeReplicationAsync(s)),
         ("promote-by-hand", (_, s) => PromoteAsync(s)),
         ("kill-in-failover", (f, _) => f.KillInFailoverAsync()),
-        ("hang-disk", (f, s) => f.HangDiskAsync(s)),
+        ("hang-disk", (f, s) => f.HangDiskAsync(s, walOnly: false)),
+        ("hang-wal-disk", (f, s) => f.HangDiskAsync(s, walOnly: true)),
         ("fill-disk", (f, s) => f.FillDiskAsync(s)),
         ("pause-replay", (f, s) => f.PauseReplayAsync(s)),
         ("switchover", (f, s) => f.SwitchOverAsync(s)),
@@ -102,7 +103,7 @@ internal sealed partial class DatabaseFaults(
 
     private bool IsPossible(string kind) => kind switch
     {
-        "hang-disk" => disks.All(d => d is not null),
+        "hang-disk" or "hang-wal-disk" => disks.All(d => d is not null),
         "fill-disk" => walDisks.All(d => d is not null),
         "cut-off" or "slow-replication" => network is not null,
         _ => network is not null || !FaultCatalog.NetworkKinds.Contains(kind),
@@ -181,10 +182,10 @@ internal sealed partial class DatabaseFaults(
         }
     }
 
-    private async Task HangDiskAsync(TestServer server)
+    private async Task HangDiskAsync(TestServer server, bool walOnly)
     {
         var disk = disks[server.NodeId - 1]!;
-        disk.HangSyncs(true);
+        disk.HangSyncs(true, walOnly);
         await PauseAsync();
         disk.HangSyncs(false);
     }

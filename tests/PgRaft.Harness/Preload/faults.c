@@ -11,8 +11,8 @@
  * Environment: PGRAFT_FAULTS names a file of 40 bytes that is mapped and
  * may be written at any time: int64 nanoseconds added to the wall clock, int64
  * errno with which syncs fail (0 = they work), int64 whether syncs wait (0 =
- * they do not), int64 nanoseconds that each sync takes longer, and, written
- * here, int64 how many syncs have begun to wait.
+ * they do not, 1 = all, 2 = those in pg_wal), int64 nanoseconds that each sync
+ * takes longer, and, written here, int64 how many syncs have begun to wait.
  * PGRAFT_CLOCK_PERMILLE is the
  * rate of CLOCK_MONOTONIC, 1000 being true, and PGRAFT_CLOCK_ORIGIN the true
  * time in nanoseconds at which it was right; both are the same in all processes
@@ -40,6 +40,7 @@
 #define NS_PER_S INT64_C(1000000000)
 #define TRUE_RATE 1000
 #define HANG_POLL_NS 1000000
+#define HANG_WAL_ONLY 2
 
 struct control
 {
@@ -201,14 +202,25 @@ pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *mutex,
 	return real_cond_timedwait(condition, mutex, &true_until);
 }
 
+static int
+is_wal(int file)
+{
+	char		link[64];
+	char		path[4096] = "";
+
+	snprintf(link, sizeof(link), "/proc/self/fd/%d", file);
+	return readlink(link, path, sizeof(path) - 1) > 0 && strstr(path, "/pg_wal") != NULL;
+}
+
 /* As a disk that hangs: no error, and no way out but its coming back. */
 static void
-wait_while_disk_hangs(void)
+wait_while_disk_hangs(int file)
 {
 	const struct timespec pause = {0, HANG_POLL_NS};
+	int64_t		hang = control == NULL ? 0
+		: __atomic_load_n(&control->syncs_hang, __ATOMIC_RELAXED);
 
-	if (control == NULL
-		|| __atomic_load_n(&control->syncs_hang, __ATOMIC_RELAXED) == 0)
+	if (hang == 0 || (hang == HANG_WAL_ONLY && !is_wal(file)))
 		return;
 	__atomic_add_fetch(&control->syncs_held, 1, __ATOMIC_RELAXED);
 	while (__atomic_load_n(&control->syncs_hang, __ATOMIC_RELAXED) != 0)
@@ -242,7 +254,7 @@ dawdle(void)
 int
 fdatasync(int file)
 {
-	wait_while_disk_hangs();
+	wait_while_disk_hangs(file);
 	dawdle();
 	return refused() ? -1 : real_fdatasync(file);
 }
@@ -250,7 +262,7 @@ fdatasync(int file)
 int
 fsync(int file)
 {
-	wait_while_disk_hangs();
+	wait_while_disk_hangs(file);
 	dawdle();
 	return refused() ? -1 : real_fsync(file);
 }
