@@ -300,12 +300,15 @@ internal sealed partial class DatabaseLeader : IAsyncDisposable
     }
 
     // Where an operator accepts that commits are lost, only what follows has to be complete. A
-    // server that still replays cannot be promoted yet, but may have the most.
+    // standby that was up at the order may have the most, also if it is slow to report, or still
+    // replays and cannot be promoted yet.
     private FailoverState? AppointedWithLoss(FailoverState state, LeaderObservations seen)
     {
         long patientUntilMs = Math.Max(_stateSinceMs, _lossAcceptedMs) + PatienceWithLossMs;
         bool mayHearMore = seen.NowMs < patientUntilMs && seen.Members.Any(
-            m => HeardLately(state, m.NodeId) is { IsOff: false } report
+            m => _heard.GetValueOrDefault(m.NodeId).Report is { IsOff: false } report
+                && (m.NodeId == state.Primary ? seen.NowMs : _lossAcceptedMs) - m.HeardMs
+                    < state.FailoverAfterMs
                 && report.SystemId == state.SystemId
                 && (m.Report?.Epoch != state.Epoch || report.IsIncomplete));
         var judged = state with

@@ -103,20 +103,23 @@ public sealed class FailoverTests
         Assert.Equal(state.Epoch, state.Line.Newest.Origin);
     }
 
-    // What each has is only known once all have reported.
+    // What each has is only known once all have reported. One is silent for longer than
+    // failover_after while it lets go of the primary.
     [Fact]
     public async Task An_order_that_accepts_loss_still_takes_the_server_that_has_the_most()
     {
         var servers = new FakeServers();
         await using var cluster = await StartAsync(servers);
         servers[2].IsDeaf = true;
-        servers[3].RoleDelay = TimeSpan.FromSeconds(2.5);
+        servers[3].RoleDelay = TimeSpan.FromSeconds(3.2);
         servers[1].Write(100);
         servers[1].IsUp = false;
 
-        var answer = await cluster.CallAsync(2, RequestCode.Failover, true);
+        var order = cluster.CallAsync(2, RequestCode.Failover, true);
+        await Eventually.TrueAsync(() => servers[3].RoleEpoch == 2, "node 3 has let go");
+        servers[3].RoleDelay = TimeSpan.Zero;
 
-        Assert.Equal("Ok: True", answer.Summary);
+        Assert.Equal("Ok: True", (await order).Summary);
         Assert.Equal(3, cluster.Host(2).StateMachine.Failover!.Primary);
     }
 
@@ -136,6 +139,11 @@ public sealed class FailoverTests
         var cluster = await HostCluster.StartAsync(isFounded: true, servers: servers);
         await RunsAsync(cluster, 1, state => state.Quorums is [{ Standbys.Count: 2 }]);
         await Eventually.TrueAsync(() => servers[1].MayCommit, "the primary has a permit");
+
+        // They count from before management began, and connect once more for its first epoch.
+        await Eventually.TrueAsync(
+            () => servers.Followers(servers[1]).Count(s => s.RoleEpoch == 1) == 2,
+            "both standbys follow in the first epoch");
         return cluster;
     }
 
