@@ -4,7 +4,8 @@
  *
  * pg_hba.conf, the replication role and its password only show in a connection.  So
  * each server that may become the primary is connected to as a standby would do it,
- * and as pg_rewind would, before a failover needs it.
+ * and as pg_rewind would, before a failover needs it.  And a server does not replay the
+ * WAL of one that allows more connections, workers or locks than itself.
  *
  * Why not by the functions that PostgreSQL has for its WAL receiver: they wait for as
  * long as it takes.  Its library brings libpq along, which has a limit.
@@ -18,6 +19,9 @@
 
 #include <dlfcn.h>
 
+#include "access/twophase.h"
+#include "replication/walsender.h"
+#include "storage/lock.h"
 #include "utils/builtins.h"
 
 #define UPSTREAM_COLUMNS 2
@@ -32,6 +36,16 @@
 	"'pg_ls_dir(text, boolean, boolean)', 'pg_stat_file(text, boolean)', " \
 	"'pg_read_binary_file(text)', 'pg_read_binary_file(text, bigint, bigint, boolean)']) f " \
 	"WHERE NOT has_function_privilege(f, 'EXECUTE') HAVING count(*) > 0"
+
+/* The other server's limits that are above those given, as settings; or no row. */
+#define HIGHER_LIMITS \
+	"SELECT string_agg(name || ' = ' || current_setting(name), ', ') FROM (VALUES " \
+	"('max_connections', %d), ('max_worker_processes', %d), ('max_wal_senders', %d), " \
+	"('max_prepared_transactions', %d), ('max_locks_per_transaction', %d)) here(name, value) " \
+	"WHERE current_setting(name)::int > value HAVING count(*) > 0"
+
+/* For one server: its limits, and the grants. */
+#define MOST_FINDINGS 2
 
 /* libpq, as far as it is needed. */
 typedef struct Libpq
@@ -82,26 +96,37 @@ try_upstream(const Libpq *libpq, const char *conninfo)
 	return error;
 }
 
-/* Whether a rewind or a copy from the server would lack something; *finding says what. */
+/* Whether this server would stop replaying the other's WAL; *finding says why. */
 static bool
-find_rejoin_problem(const Libpq *libpq, int32 node_id, const char *conninfo,
-					PgraftFinding *finding)
+find_higher_limits(const Libpq *libpq, void *connection, int32 node_id, PgraftFinding *finding)
 {
-	void	   *connection = libpq->connect(psprintf("%s" AS_CLIENT, conninfo));
-	bool		is_refused = libpq->status(connection) != CONNECTED;
-	void	   *missing = is_refused ? NULL : libpq->exec(connection, MISSING_GRANTS);
-	bool		lacks_grants = libpq->rows(missing) > 0;
+	void	   *higher = libpq->exec(connection,
+									 psprintf(HIGHER_LIMITS, MaxConnections, max_worker_processes,
+											  max_wal_senders, max_prepared_xacts,
+											  max_locks_per_xact));
+	bool		is_found = libpq->rows(higher) > 0;
 
-	if (is_refused)
+	if (is_found)
 		*finding = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
-			.text = psprintf("this server could not be rewound or copied from node %d if that became the primary: %s",
-							 node_id, pchomp(libpq->error(connection))),
-			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"postgres\" from this server, and the role needs the privilege CONNECT on it.",
-							   node_id)
+			.text = psprintf("this server could not follow node %d if that became the primary: it has lower limits than %s",
+							 node_id, libpq->value(higher, 0, 0)),
+			.advice = psprintf("Set %s on this server, and restart it. These limits must be the same on all servers.",
+							   libpq->value(higher, 0, 0))
 		};
-	else if (lacks_grants)
+	libpq->clear(higher);
+	return is_found;
+}
+
+/* Whether pg_rewind would be refused by the other server; *finding says why. */
+static bool
+find_missing_grants(const Libpq *libpq, void *connection, int32 node_id, PgraftFinding *finding)
+{
+	void	   *missing = libpq->exec(connection, MISSING_GRANTS);
+	bool		is_found = libpq->rows(missing) > 0;
+
+	if (is_found)
 		*finding = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "warning",
@@ -111,12 +136,38 @@ find_rejoin_problem(const Libpq *libpq, int32 node_id, const char *conninfo,
 							   libpq->value(missing, 0, 0), libpq->value(missing, 0, 1))
 		};
 	libpq->clear(missing);
+	return is_found;
+}
+
+/* What a session on the other server shows; returns how many findings that are. */
+static int32
+try_as_client(const Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *findings)
+{
+	void	   *connection = libpq->connect(psprintf("%s" AS_CLIENT, conninfo));
+	int32		count = 0;
+
+	if (libpq->status(connection) != CONNECTED)
+		findings[count++] = (PgraftFinding) {
+			.subject = "replication",
+			.severity = "critical",
+			.text = psprintf("this server could not be rewound or copied from node %d if that became the primary: %s",
+							 node_id, pchomp(libpq->error(connection))),
+			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"postgres\" from this server, and the role needs the privilege CONNECT on it.",
+							   node_id)
+		};
+	else
+	{
+		if (find_higher_limits(libpq, connection, node_id, &findings[count]))
+			count++;
+		if (find_missing_grants(libpq, connection, node_id, &findings[count]))
+			count++;
+	}
 	libpq->finish(connection);
-	return is_refused || lacks_grants;
+	return count;
 }
 
 /*
- * A finding for each server that cannot be joined, in the current memory context;
+ * The findings on each server that cannot be joined, in the current memory context;
  * *count of them.
  */
 PgraftFinding *
@@ -132,7 +183,7 @@ pgraft_try_upstreams(int32 *count)
 		return NULL;
 	pgraft_request_init(&request, PGRAFT_REQ_UPSTREAMS, false, "find the other servers");
 	pgraft_call(&request, UPSTREAM_COLUMNS, &response);
-	findings = palloc0(sizeof(PgraftFinding) * (response.rows + 1));
+	findings = palloc0(sizeof(PgraftFinding) * (MOST_FINDINGS * response.rows + 1));
 	for (uint32 row = 0; row < response.rows; row++)
 	{
 		bool		isnull;
@@ -150,8 +201,8 @@ pgraft_try_upstreams(int32 *count)
 				.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
 								   node_id)
 			};
-		else if (find_rejoin_problem(&libpq, node_id, conninfo, &findings[*count]))
-			(*count)++;
+		else
+			*count += try_as_client(&libpq, node_id, conninfo, &findings[*count]);
 	}
 	return findings;
 }

@@ -44,6 +44,29 @@ public sealed class UpstreamTests : ServerTest
         await FoundAsync(cluster.Servers[3], "could not follow node 2 .*FATAL: .*replication");
     }
 
+    // A standby may have higher limits than its primary. After a failover the others would stop.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Limits_that_are_lower_than_those_of_another_server_are_found()
+    {
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
+        {
+            if (server.NodeId == 2)
+            {
+                server.Settings["max_connections"] = "201";
+                server.Settings["max_prepared_transactions"] = "77";
+            }
+        });
+        Keep(cluster.Servers);
+
+        await FoundAsync(
+            cluster.Servers[1],
+            "could not follow node 2 .*than max_connections = 201, "
+                + "max_prepared_transactions = 77$");
+
+        Assert.Empty(await cluster.Servers[2].RowsAsync(Finding));
+    }
+
     private static async Task FoundAsync(TestServer server, string pattern) =>
         await Poll.UntilAsync(
             $"a finding like {pattern}", () => server.RowsAsync(Finding),
