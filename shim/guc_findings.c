@@ -130,6 +130,9 @@ check_replication(FindingList *list)
 		{max_replication_slots < NEEDED_SENDERS, {
 			"max_replication_slots", "warning", "a standby without a slot cannot follow this server",
 		"Set it to 10, and restart."}},
+		{max_slot_wal_keep_size_mb < 0, {
+			"max_slot_wal_keep_size", "warning", "the slot of a standby that is down keeps WAL until the primary's disk is full",
+		"Set it to about half of the free space for WAL, and reload. A standby that falls further behind is copied again."}},
 		{!EnableHotStandby, {
 			"hot_standby", "critical", "this server accepts no connections as a standby",
 		"Switch it on, and restart."}},

@@ -42,17 +42,20 @@ public sealed class CloneTests : ServerTest
         await CheckCopiedAsync(cluster, standby);
     }
 
-    // Its slot would have kept what it needs.
-    [Fact]
+    // Its slot was dropped, or has reached its limit.
+    [Theory]
+    [InlineData("SELECT pg_drop_replication_slot('pgraft_3')")]
+    [InlineData("ALTER SYSTEM SET max_slot_wal_keep_size = '64MB'")]
     [Trait("Category", "slow")]
-    public async Task A_standby_whose_WAL_is_gone_is_copied_anew()
+    public async Task A_standby_whose_WAL_is_gone_is_copied_anew(string cause)
     {
         var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["max_wal_size"] = s.Settings["min_wal_size"] = "32MB");
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
         await standby.StopAsync();
-        await primary.ExecuteAsync("SELECT pg_drop_replication_slot('pgraft_3')");
+        await primary.ExecuteAsync(cause);
+        await primary.ReloadAsync();
         for (int segment = 0; segment < 10; segment++)
         {
             await primary.ExecuteAsync("CREATE TABLE t (); DROP TABLE t; SELECT pg_switch_wal()");

@@ -12,7 +12,9 @@ public sealed class RejoinNeedsTests : ServerTest
         var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
+        await FoundAsync(primary, "max_slot_wal_keep_size warning");
         await primary.ExecuteAsync("CREATE ROLE follower LOGIN REPLICATION");
+        primary.Settings["max_slot_wal_keep_size"] = "10GB";
         primary.Settings["pgraft.replication_conninfo"] = "'user=follower'";
         primary.Settings["full_page_writes"] = "off";
         primary.Settings["restart_after_crash"] = "off";
@@ -20,6 +22,7 @@ public sealed class RejoinNeedsTests : ServerTest
         await primary.ReloadAsync();
 
         await FoundAsync(primary, "full_page_writes warning");
+        await FoundAsync(primary, "max_slot_wal_keep_size ", isFound: false);
         await FoundAsync(primary, "restart_after_crash critical");
         await FoundAsync(primary, "synchronous_commit warning");
         await FoundAsync(primary, "replication warning .* node 2 .*pg_ls_dir");
