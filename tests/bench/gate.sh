@@ -56,10 +56,16 @@ until_gate_writes()
 # name, transactions: instructions of the backend that did them, which is the largest.
 count_instructions()
 {
-    local backend
+    local backend postmaster before
+    postmaster=$(head -n 1 "$dir/$1/data/postmaster.pid")
+    before=$(pgrep -P "$postmaster")
     rm -f "$dir/$1"/count.*
     "$bindir/pgbench" -n -N -M prepared -c 1 -t "$2" --random-seed=1 -U postgres -h "$dir/$1" postgres \
         >/dev/null 2>&1 || die "pgbench failed on the $1 server"
+    # Its count is written when it has ended, which is after pgbench.
+    for backend in $(pgrep -P "$postmaster" | grep -vxF "$before"); do
+        timeout 60 tail --pid="$backend" -s 0.1 -f /dev/null || die "a backend of the $1 server does not end"
+    done
     backend=$(find "$dir/$1" -name 'count.*' -exec sed -n 's/^\(totals\|summary\): //p' {} + | sort -n | tail -n 1)
     printf '%s\n' "${backend:-0}"
 }
@@ -69,7 +75,7 @@ count_transaction()
 {
     local few many
     as_server_user valgrind -q --tool=callgrind --callgrind-out-file="$dir/$1/count.%p" \
-        "$bindir/postgres" -D "$dir/$1/data" >>"$dir/$1/log" 2>&1 &
+        "$bindir/postgres" -D "$dir/$1/data" 2>&1 | as_server_user tee -a "$dir/$1/log" >/dev/null &
     until_gate_writes "$1"
     few=$(count_instructions "$1" "$FEW_TRANSACTIONS")
     many=$(count_instructions "$1" "$MANY_TRANSACTIONS")
