@@ -70,18 +70,20 @@ is_wal_being_written(void)
 }
 
 /*
- * How long there has been WAL to write, and no more of it is on the disk.
+ * How long there has been WAL to write, and no more of it is on the disk.  Counted from
+ * the first look that sees the write: on an idle server it may have only just begun.
  */
 int64
 pgraft_stalled_ms(XLogRecPtr flushed)
 {
 	static XLogRecPtr last = 0;
 	static int64 since_ms = 0;
+	static bool was_writing = false;
+	bool		is_writing = is_wal_being_written();
 
-	if (flushed != last || !is_wal_being_written())
-	{
-		last = flushed;
+	if (flushed != last || !is_writing || !was_writing)
 		since_ms = pgraft_boot_ms();
-	}
+	last = flushed;
+	was_writing = is_writing;
 	return pgraft_boot_ms() - since_ms;
 }
