@@ -27,6 +27,8 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
 #include "libpq/pqsignal.h"
 #include "postmaster/syslogger.h"
 #include "storage/fd.h"
@@ -272,6 +274,26 @@ replace_postmaster(void)
 }
 
 /*
+ * After a crash a postmaster starts no worker before the data is consistent.  That of a
+ * rewind or a copy may need WAL for it, and only the worker knows where the primary is.
+ * A new postmaster starts it at once.
+ */
+static bool
+needs_worker_to_recover(void)
+{
+	bool		is_crc_right;
+	ControlFileData *control;
+	bool		is_backup;
+
+	if (!pgraft_manage_replication || access("standby.signal", F_OK) != 0)
+		return false;
+	control = get_controlfile(DataDir, &is_crc_right);
+	is_backup = is_crc_right && !XLogRecPtrIsInvalid(control->backupStartPoint);
+	pfree(control);
+	return is_backup || access("backup_label", F_OK) == 0;
+}
+
+/*
  * on_shmem_exit callback.  A server that somebody stops is left alone.
  */
 static void
@@ -279,7 +301,7 @@ between_two_lives(int code, Datum arg)
 {
 	Task		task;
 
-	if (proc_exit_inprogress || !read_task(&task))
+	if (proc_exit_inprogress || !(read_task(&task) || needs_worker_to_recover()))
 		return;
 	(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);
 	replace_postmaster();

@@ -1,5 +1,6 @@
 // Servers that pg_rewind cannot help get a copy of the primary's data, by themselves and wherever
 // their parts lie; and what is not the cluster's is left alone.
+using System.Globalization;
 using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Cluster.Tests;
@@ -86,6 +87,41 @@ public sealed class CloneTests : ServerTest
 
         await standby.WaitForLogAsync("(clone)");
         await cluster.FollowedAsync(primary);
+    }
+
+    // After a crash PostgreSQL starts no worker before the data is consistent, and without the
+    // worker it may never be. Found by chaos with nine servers, seed 2609.
+    [Fact]
+    [Trait("Category", "slow")]
+    [Trait("Category", "versions")]
+    public async Task A_standby_that_crashes_before_its_data_is_consistent_gets_a_worker()
+    {
+        const string Follows = "node 3 follows node";
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
+        await standby.StopAsync();
+        await ControlFile.NeedMoreWalAsync(standby, bytes: 1_000_000, isBackup: true);
+        int mark = standby.Log().Length;
+        var starting = standby.TryStartAsync();
+        await SaidAsync(Follows);
+        await SaidAsync("started streaming");
+
+        mark = standby.Log().Length;
+        string lockFile = Path.Combine(standby.DataDirectory, "postmaster.pid");
+        ServerProcesses.Kill(ServerProcesses.WorkerOf(
+            int.Parse(File.ReadLines(lockFile).First(), CultureInfo.InvariantCulture)));
+
+        await SaidAsync(Follows);
+        await primary.ExecuteAsync("INSERT INTO probe SELECT generate_series(1, 50000)");
+        await starting;
+        await Poll.UntilAsync(
+            "its data is consistent", () => standby.ScalarAsync<bool>(
+                "SELECT count(*) >= 50000 FROM probe"));
+
+        Task SaidAsync(string text) => Poll.UntilAsync(
+            $"its log says \"{text}\"",
+            () => standby.Log().AsSpan(mark).Contains(text, StringComparison.Ordinal));
     }
 
     // The next primary takes the number that the standby's own timeline had, and what was left of

@@ -11,7 +11,10 @@ internal static class ControlFile
 {
     /// <summary>From now on a standby's data needs so much more WAL than it has, as that of a
     /// server that was rewound while its source had it in memory only.</summary>
-    public static async Task NeedMoreWalAsync(TestServer standby, int bytes)
+    /// <param name="standby">A stopped one.</param>
+    /// <param name="bytes">Of WAL.</param>
+    /// <param name="isBackup">As after the first start of a rewind or a copy.</param>
+    public static async Task NeedMoreWalAsync(TestServer standby, int bytes, bool isBackup = false)
     {
         string said = await Command.RunPostgresAsync("pg_controldata", standby.DataDirectory);
         ulong needed = LsnOf(Regex.Match(said, "Minimum recovery ending location: +(.+)"));
@@ -26,6 +29,14 @@ internal static class ControlFile
         Assert(place > 0, said);
         BinaryPrimitives.WriteUInt64LittleEndian(
             content.AsSpan(place), needed + (ulong)bytes);
+        if (isBackup)
+        {
+            // After the recovery point and its timeline: where the backup starts, and ends.
+            BinaryPrimitives.WriteUInt64LittleEndian(content.AsSpan(place + 16), needed);
+            BinaryPrimitives.WriteUInt64LittleEndian(
+                content.AsSpan(place + 24), needed + (ulong)bytes);
+        }
+
         BinaryPrimitives.WriteUInt32LittleEndian(
             content.AsSpan(checksum), Crc32C(content.AsSpan(0, checksum)));
         await File.WriteAllBytesAsync(path, content);
