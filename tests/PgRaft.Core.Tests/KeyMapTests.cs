@@ -59,6 +59,47 @@ public class KeyMapTests
             },
             iter: 200);
 
+    // Few letters and zeros make shared prefixes, equal heads, and keys that end within a head.
+    [Fact]
+    public void Keys_of_any_length_keep_their_byte_order()
+    {
+        byte[][] prefixes = [[], [1, 0], [1, 0, 0, 0, 0, 0, 0, 255]];
+        byte[] letters = [0, 1, 255];
+        var key = Gen.Select(
+            Gen.Int[0, 2], Gen.Int[0, 2].Array[0, 6],
+            (prefix, rest) => prefixes[prefix].Concat(rest.Select(i => letters[i])).ToArray());
+        Gen.Select(Gen.Int[0, 2], key).Array[0, 1200].Sample(
+            operations =>
+            {
+                var model = new SortedSet<byte[]>(
+                    Comparer<byte[]>.Create((a, b) => a.AsSpan().SequenceCompareTo(b)));
+                var map = KeyMap.Empty;
+                foreach (var (kind, bytes) in operations)
+                {
+                    var cursor = map.Seek(bytes);
+                    Assert.Equal(
+                        model.GetViewBetween(bytes, [.. Enumerable.Repeat((byte)255, 20)]).Min,
+                        cursor.MoveNext() ? cursor.Key : null);
+                    Assert.Equal(model.Contains(bytes), map.TryGet(bytes, out _, out _));
+                    var edit = map.Edit();
+                    if (kind == 0)
+                    {
+                        Assert.Equal(model.Remove(bytes), edit.Remove(bytes));
+                    }
+                    else
+                    {
+                        model.Add(bytes);
+                        edit.Set(bytes, Version(1));
+                    }
+
+                    map = edit.Freeze();
+                }
+
+                Assert.Equal(model.Count, map.Count);
+            },
+            iter: 100);
+    }
+
     [Fact]
     public void Removing_everything_leaves_nothing()
     {

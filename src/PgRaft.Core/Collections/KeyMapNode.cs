@@ -16,14 +16,17 @@ namespace PgRaft.Core.Collections;
 /// </summary>
 internal sealed class KeyMapNode(int level, object owner)
 {
-    /// <summary>Keeps the path that a put copies near 1.5 kB at a million keys.</summary>
+    /// <summary>Keeps the path that a put copies near 1 kB at a million keys.</summary>
     public const int Capacity = 16;
 
     public readonly int Level = level;
-    public int Count;
-    public Slots<byte[]> Keys;
     public Slots<object> Items;
     private object _owner = owner;
+
+    /// <summary>Shared with copies of this node, until a key is added or removed.</summary>
+    public KeyMapKeys Keys { get; private set; } = new(owner);
+
+    public int Count => Keys.Count;
 
     public bool IsLeaf => Level == 0;
 
@@ -46,24 +49,7 @@ internal sealed class KeyMapNode(int level, object owner)
 
     /// <summary>Index of <paramref name="key"/> among those from <paramref name="from"/> on, or
     /// the complement of where it belongs.</summary>
-    public int Search(ReadOnlySpan<byte> key, int from = 0)
-    {
-        int low = from;
-        int high = Count - 1;
-        while (low <= high)
-        {
-            int middle = (low + high) >>> 1;
-            int order = key.SequenceCompareTo(Keys[middle]);
-            if (order == 0)
-                return middle;
-            if (order > 0)
-                low = middle + 1;
-            else
-                high = middle - 1;
-        }
-
-        return ~low;
-    }
+    public int Search(ReadOnlySpan<byte> key, int from = 0) => Keys.Search(key, from);
 
     /// <summary>Index of the child that covers <paramref name="key"/>.</summary>
     public int SearchChild(ReadOnlySpan<byte> key)
@@ -74,47 +60,40 @@ internal sealed class KeyMapNode(int level, object owner)
 
     public void InsertAt(int index, byte[] key, object item)
     {
-        ((ReadOnlySpan<byte[]>)Keys)[index..Count].CopyTo(((Span<byte[]>)Keys)[(index + 1)..]);
-        ((ReadOnlySpan<object>)Items)[index..Count].CopyTo(((Span<object>)Items)[(index + 1)..]);
-        Keys[index] = key;
+        Items[index..Count].CopyTo(Items[(index + 1)..]);
         Items[index] = item;
-        Count++;
+        EditableKeys().InsertAt(index, key);
     }
 
+    // Here and below, stale references would keep dropped values alive.
     public void RemoveAt(int index)
     {
-        ((ReadOnlySpan<byte[]>)Keys)[(index + 1)..Count].CopyTo(((Span<byte[]>)Keys)[index..]);
-        ((ReadOnlySpan<object>)Items)[(index + 1)..Count].CopyTo(((Span<object>)Items)[index..]);
-        Truncate(Count - 1);
+        Items[(index + 1)..Count].CopyTo(Items[index..]);
+        Items[Count - 1] = null!;
+        EditableKeys().RemoveAt(index);
     }
 
     /// <summary>Moves the items from <paramref name="index"/> on to a new right neighbour.
     /// </summary>
     public KeyMapNode SplitAt(int index, object owner)
     {
-        var right = new KeyMapNode(Level, owner) { Count = Count - index };
-        ((ReadOnlySpan<byte[]>)Keys)[index..Count].CopyTo(right.Keys);
-        ((ReadOnlySpan<object>)Items)[index..Count].CopyTo(right.Items);
-        Truncate(index);
+        var right = new KeyMapNode(Level, owner);
+        right.Append(this, index);
+        Items[index..Count].Clear();
+        EditableKeys().Truncate(index);
         return right;
     }
 
-    /// <summary>Appends all items of the right neighbour; both must fit in one node.</summary>
+    /// <summary>Appends the items of the right neighbour; both must fit in one node.</summary>
     /// <param name="right">The neighbour; not changed.</param>
-    public void Append(KeyMapNode right)
+    /// <param name="from">Index of the first.</param>
+    public void Append(KeyMapNode right, int from = 0)
     {
-        ((ReadOnlySpan<byte[]>)right.Keys)[..right.Count].CopyTo(((Span<byte[]>)Keys)[Count..]);
-        ((ReadOnlySpan<object>)right.Items)[..right.Count].CopyTo(((Span<object>)Items)[Count..]);
-        Count += right.Count;
+        right.Items[from..right.Count].CopyTo(Items[Count..]);
+        EditableKeys().Append(right.Keys, from);
     }
 
-    // Stale references would keep dropped keys and values alive.
-    private void Truncate(int count)
-    {
-        ((Span<byte[]>)Keys)[count..Count].Clear();
-        ((Span<object>)Items)[count..Count].Clear();
-        Count = count;
-    }
+    private KeyMapKeys EditableKeys() => Keys = Keys.EditableBy(_owner);
 
     [InlineArray(Capacity)]
     internal struct Slots<T>

@@ -1,0 +1,139 @@
+// The keys of one node of a KeyMap. They are apart from the node's items, so that a new version of
+// a key copies only those.
+//
+// Why it is hard: each key is an array of its own, and a search that compares them misses the
+// processor's cache at every step. So four bytes of each key are kept here, side by side: its head,
+// which follows the prefix that all keys of the node share. Only equal heads need their keys.
+// Threading: as KeyMapNode. Failure: none.
+using System.Buffers.Binary;
+
+namespace PgRaft.Core.Collections;
+
+/// <summary>Up to <see cref="KeyMapNode.Capacity"/> keys.</summary>
+internal sealed class KeyMapKeys(object owner)
+{
+    private KeyMapNode.Slots<uint> _heads;
+    private KeyMapNode.Slots<byte[]> _keys;
+
+    // Invariant: all keys begin with the same so many bytes.
+    private int _prefixBytes;
+    private object _owner = owner;
+
+    public int Count { get; private set; }
+
+    public byte[] this[int index] => _keys[index];
+
+    /// <summary>These if <paramref name="owner"/> may change them, else a copy that it may.
+    /// </summary>
+    public KeyMapKeys EditableBy(object owner)
+    {
+        if (ReferenceEquals(_owner, owner))
+        {
+            return this;
+        }
+
+        var copy = (KeyMapKeys)MemberwiseClone();
+        copy._owner = owner;
+        return copy;
+    }
+
+    /// <summary>Index of <paramref name="key"/> among those from <paramref name="from"/> on, which
+    /// are in ascending order; or the complement of where it belongs.</summary>
+    public int Search(ReadOnlySpan<byte> key, int from)
+    {
+        if (_prefixBytes > 0 && !key.StartsWith(_keys[0].AsSpan(0, _prefixBytes)))
+        {
+            return key.SequenceCompareTo(_keys[0]) < 0 ? ~from : ~Count;
+        }
+
+        uint head = HeadOf(key);
+        int low = from;
+        int high = Count - 1;
+        while (low <= high)
+        {
+            int middle = (low + high) >>> 1;
+            int order = head == _heads[middle]
+                ? key.SequenceCompareTo(_keys[middle])
+                : head.CompareTo(_heads[middle]);
+            if (order == 0)
+            {
+                return middle;
+            }
+
+            (low, high) = order > 0 ? (middle + 1, high) : (low, middle - 1);
+        }
+
+        return ~low;
+    }
+
+    public void InsertAt(int index, byte[] key)
+    {
+        bool hasPrefix = Count > 0 && key.AsSpan().StartsWith(_keys[0].AsSpan(0, _prefixBytes));
+        _keys[index..Count].CopyTo(_keys[(index + 1)..]);
+        _heads[index..Count].CopyTo(_heads[(index + 1)..]);
+        _keys[index] = key;
+        Count++;
+        if (hasPrefix)
+        {
+            _heads[index] = HeadOf(key);
+        }
+        else
+        {
+            FindHeads();
+        }
+    }
+
+    public void RemoveAt(int index)
+    {
+        _keys[(index + 1)..Count].CopyTo(_keys[index..]);
+        _heads[(index + 1)..Count].CopyTo(_heads[index..]);
+        _keys[--Count] = null!;
+        _prefixBytes = Count == 0 ? 0 : _prefixBytes;
+    }
+
+    /// <summary>Appends those of others from an index on; all must fit.</summary>
+    public void Append(KeyMapKeys others, int from)
+    {
+        others._keys[from..others.Count].CopyTo(_keys[Count..]);
+        Count += others.Count - from;
+        FindHeads();
+    }
+
+    public void Truncate(int count)
+    {
+        _keys[count..Count].Clear();
+        Count = count;
+        FindHeads();
+    }
+
+    private void FindHeads()
+    {
+        _prefixBytes = Count == 0 ? 0 : _keys[0].Length;
+        for (int i = 1; i < Count; i++)
+        {
+            _prefixBytes = _keys[0].AsSpan(0, _prefixBytes).CommonPrefixLength(_keys[i]);
+        }
+
+        for (int i = 0; i < Count; i++)
+        {
+            _heads[i] = HeadOf(_keys[i]);
+        }
+    }
+
+    // Padded with zeros, so a lower head means a lower key.
+    private uint HeadOf(ReadOnlySpan<byte> key)
+    {
+        var rest = key[_prefixBytes..];
+        if (BinaryPrimitives.TryReadUInt32BigEndian(rest, out uint head))
+        {
+            return head;
+        }
+
+        for (int i = 0; i < rest.Length; i++)
+        {
+            head |= (uint)rest[i] << (24 - (8 * i));
+        }
+
+        return head;
+    }
+}
