@@ -24,7 +24,9 @@ internal sealed class PauseRun(
     /// <returns>0 when all limits are kept, else 1.</returns>
     public static async Task<int> RunAsync(int times, string output, Action<string> show)
     {
-        await using var cluster = await ManagedCluster.StartAsync();
+        // pg_rewind copies all of the primary's WAL, and each timeline leaves a file there.
+        await using var cluster = await ManagedCluster.StartAsync(configure: server =>
+            server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB");
         await using var load = await InsertLoad.StartAsync(cluster);
         try
         {
@@ -137,6 +139,7 @@ internal sealed class PauseRun(
         for (int i = 0; i < times; i++)
         {
             var primary = await cluster.PrimaryAsync();
+            await primary.ExecuteAsync("SELECT pg_switch_wal(); CHECKPOINT");
             await cluster.FollowedAsync(primary);
             long began = Stopwatch.GetTimestamp();
             var heal = await change(primary);
