@@ -63,10 +63,10 @@ public class KeyMapTests
     [Fact]
     public void Keys_of_any_length_keep_their_byte_order()
     {
-        byte[][] prefixes = [[], [1, 0], [1, 0, 0, 0, 0, 0, 0, 255]];
+        byte[][] prefixes = [[], [1, 0], [1, 0, 0, 0, 0, 0], [1, 0, 0, 0, 0, 0, 0, 255]];
         byte[] letters = [0, 1, 255];
         var key = Gen.Select(
-            Gen.Int[0, 2], Gen.Int[0, 2].Array[0, 6],
+            Gen.Int[0, 3], Gen.Int[0, 2].Array[0, 10],
             (prefix, rest) => prefixes[prefix].Concat(rest.Select(i => letters[i])).ToArray());
         Gen.Select(Gen.Int[0, 2], key).Array[0, 1200].Sample(
             operations =>

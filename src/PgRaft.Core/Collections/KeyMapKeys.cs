@@ -2,8 +2,9 @@
 // a key copies only those.
 //
 // Why it is hard: each key is an array of its own, and a search that compares them misses the
-// processor's cache at every step. So four bytes of each key are kept here, side by side: its head,
-// which follows the prefix that all keys of the node share. Only equal heads need their keys.
+// processor's cache at every step. So seven bytes of each key are kept here, side by side: its
+// head, which follows the prefix that all keys of the node share. Only keys that go on behind equal
+// heads are looked at, and the prefix only if it is longer than a head.
 // Threading: as KeyMapNode. Failure: none.
 using System.Buffers.Binary;
 
@@ -12,11 +13,13 @@ namespace PgRaft.Core.Collections;
 /// <summary>Up to <see cref="KeyMapNode.Capacity"/> keys.</summary>
 internal sealed class KeyMapKeys(object owner)
 {
-    private KeyMapNode.Slots<uint> _heads;
+    private const int HeadBytes = sizeof(ulong) - 1;
+    private KeyMapNode.Slots<ulong> _heads;
     private KeyMapNode.Slots<byte[]> _keys;
 
     // Invariant: all keys begin with the same so many bytes.
     private int _prefixBytes;
+    private ulong _prefixHead;
     private object _owner = owner;
 
     public int Count { get; private set; }
@@ -41,18 +44,19 @@ internal sealed class KeyMapKeys(object owner)
     /// are in ascending order; or the complement of where it belongs.</summary>
     public int Search(ReadOnlySpan<byte> key, int from)
     {
-        if (_prefixBytes > 0 && !key.StartsWith(_keys[0].AsSpan(0, _prefixBytes)))
+        if (!HasPrefix(key))
         {
             return key.SequenceCompareTo(_keys[0]) < 0 ? ~from : ~Count;
         }
 
-        uint head = HeadOf(key);
+        ulong head = HeadOf(key[_prefixBytes..]);
+        bool isLonger = key.Length - _prefixBytes > HeadBytes;
         int low = from;
         int high = Count - 1;
         while (low <= high)
         {
             int middle = (low + high) >>> 1;
-            int order = head == _heads[middle]
+            int order = isLonger && head == _heads[middle]
                 ? key.SequenceCompareTo(_keys[middle])
                 : head.CompareTo(_heads[middle]);
             if (order == 0)
@@ -68,14 +72,14 @@ internal sealed class KeyMapKeys(object owner)
 
     public void InsertAt(int index, byte[] key)
     {
-        bool hasPrefix = Count > 0 && key.AsSpan().StartsWith(_keys[0].AsSpan(0, _prefixBytes));
+        bool hasPrefix = Count > 0 && HasPrefix(key);
         _keys[index..Count].CopyTo(_keys[(index + 1)..]);
         _heads[index..Count].CopyTo(_heads[(index + 1)..]);
         _keys[index] = key;
         Count++;
         if (hasPrefix)
         {
-            _heads[index] = HeadOf(key);
+            _heads[index] = HeadOf(key.AsSpan(_prefixBytes));
         }
         else
         {
@@ -88,7 +92,10 @@ internal sealed class KeyMapKeys(object owner)
         _keys[(index + 1)..Count].CopyTo(_keys[index..]);
         _heads[(index + 1)..Count].CopyTo(_heads[index..]);
         _keys[--Count] = null!;
-        _prefixBytes = Count == 0 ? 0 : _prefixBytes;
+        if (Count == 0)
+        {
+            FindHeads();
+        }
     }
 
     /// <summary>Appends those of others from an index on; all must fit.</summary>
@@ -114,26 +121,31 @@ internal sealed class KeyMapKeys(object owner)
             _prefixBytes = _keys[0].AsSpan(0, _prefixBytes).CommonPrefixLength(_keys[i]);
         }
 
+        _prefixHead = HeadOf(_keys[0].AsSpan(0, _prefixBytes));
         for (int i = 0; i < Count; i++)
         {
-            _heads[i] = HeadOf(_keys[i]);
+            _heads[i] = HeadOf(_keys[i].AsSpan(_prefixBytes));
         }
     }
 
-    // Padded with zeros, so a lower head means a lower key.
-    private uint HeadOf(ReadOnlySpan<byte> key)
+    private bool HasPrefix(ReadOnlySpan<byte> key) => _prefixBytes > HeadBytes
+        ? key.StartsWith(_keys[0].AsSpan(0, _prefixBytes))
+        : key.Length >= _prefixBytes && HeadOf(key[.._prefixBytes]) == _prefixHead;
+
+    // Padded with zeros, and then how many bytes there are, or eight if there are more. So a lower
+    // head means lower bytes, and equal heads mean equal bytes unless there are more.
+    private static ulong HeadOf(ReadOnlySpan<byte> bytes)
     {
-        var rest = key[_prefixBytes..];
-        if (BinaryPrimitives.TryReadUInt32BigEndian(rest, out uint head))
+        if (BinaryPrimitives.TryReadUInt64BigEndian(bytes, out ulong head))
         {
-            return head;
+            return (head & ~0xFFUL) | sizeof(ulong);
         }
 
-        for (int i = 0; i < rest.Length; i++)
+        for (int i = 0; i < bytes.Length; i++)
         {
-            head |= (uint)rest[i] << (24 - (8 * i));
+            head |= (ulong)bytes[i] << (8 * (HeadBytes - i));
         }
 
-        return head;
+        return head | (uint)bytes.Length;
     }
 }
