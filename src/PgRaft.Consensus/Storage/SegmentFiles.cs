@@ -19,7 +19,10 @@ internal sealed class SegmentFiles : IDisposable
     private const string Suffix = ".log";
     private const string NewName = "segment-new" + AtomicFile.TemporarySuffix;
     private const string LargeName = "segment-large" + AtomicFile.TemporarySuffix;
-    private const int ZeroBytes = 1024 * 1024;
+
+    // Linux caches a file in pieces as large as its first writes, and each later write and sync
+    // walks all blocks of its piece.
+    internal const int ZeroBytes = 64 * 1024;
 
     private readonly LogOptions _options;
     private readonly Thread _thread;

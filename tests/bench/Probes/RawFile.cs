@@ -15,7 +15,12 @@ internal sealed class RawFile : IDisposable
     {
         _path = Path.Combine(directory, "raw");
         _file = PhysicalIo.Instance.Create(_path);
-        _file.Write(0, new byte[FileBytes]);
+        byte[] zeros = new byte[SegmentFiles.ZeroBytes];
+        for (int at = 0; at < FileBytes; at += zeros.Length)
+        {
+            _file.Write(at, zeros);
+        }
+
         _file.Sync();
     }
 
