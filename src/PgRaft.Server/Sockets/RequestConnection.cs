@@ -48,7 +48,7 @@ internal sealed class RequestConnection(
         RequestLimit limit,
         CancellationToken abort)
     {
-        int served = 0;
+        int inARow = 0;
         InterimWriter interim = frame => stream.WriteAsync(frame, abort);
         var next = reader.ReadAsync(stopping);
         try
@@ -61,7 +61,7 @@ internal sealed class RequestConnection(
 
                 // This may be the thread that serves all clients (SocketPoller), and a client may
                 // send without an end.
-                if (!IsQuick(body.Span) || ++served % MostInARow == 0)
+                if (!IsQuick(body.Span) || ++inARow % MostInARow == 0)
                 {
                     await Task.Yield();
                 }
@@ -74,6 +74,7 @@ internal sealed class RequestConnection(
                 // A client may be silent for hours now.
                 response.Begin(0);
                 reader.Release();
+                inARow = next.IsCompleted ? inARow : 0;
             }
         }
         catch (PgraftException e)
