@@ -36,10 +36,10 @@ internal sealed class AnswerKeeper(TimeProvider clock, AnswerTimes atStart)
     public AnswerTimes Note(WorkerState state, NodeStatus node)
     {
         var moment = Moment.Of(clock);
-        long offsetNs = UnixNs(moment.Wall) - Ns(moment.Timestamp);
+        long offsetNs = UnixNs(moment.Wall) - Moment.ToNs(moment.Timestamp);
 
         // Looked at last: an end that has come by now must not be taken for one to come.
-        var times = new AnswerTimes(Ns(clock.GetTimestamp()), offsetNs, 0, 0, 0);
+        var times = new AnswerTimes(Moment.ToNs(clock.GetTimestamp()), offsetNs, 0, 0, 0);
         var next = new Picture(state, node, times);
         times = times with
         {
@@ -81,9 +81,6 @@ internal sealed class AnswerKeeper(TimeProvider clock, AnswerTimes atStart)
             : picture.Node.LiveMembersSinceNs;
 
     private static long Number(bool? answer) => answer is { } known ? (known ? 1 : 0) : Unknown;
-
-    private long Ns(long timestamp) =>
-        (long)(timestamp * (1_000_000_000.0m / clock.TimestampFrequency));
 
     private static long UnixNs(DateTimeOffset wall) =>
         (wall - DateTimeOffset.UnixEpoch).Ticks * 100;
