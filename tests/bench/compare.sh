@@ -6,7 +6,8 @@
 #
 # BEFORE and AFTER are directories with PostgreSQL's programs, as build/stage.sh prints them for a tree
 # (PGRAFT_STAGE says where it puts them). Prints for each number of clients, 1, 64 and 256 by default,
-# the median of the slices: writes a second, and processor time of all three workers a write.
+# the median of the slices: writes a second, and processor time of all three workers a write. Then
+# the median of AFTER over BEFORE in neighbouring slices, which depends least on the machine's speed.
 
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
 . "$PGRAFT_ROOT/tests/bench/servers.sh"
@@ -86,6 +87,12 @@ median()
     sort -n "$1" | awk '{ n[NR] = $1 } END { print (n[int((NR + 1) / 2)] + n[int(NR / 2) + 1]) / 2 }'
 }
 
+# the name of a build's file: AFTER over BEFORE, slice by slice.
+ratios()
+{
+    paste "$root/after/$1" "$root/before/$1" | awk '{ print $1 / $2 }'
+}
+
 main()
 {
     local clients i build
@@ -93,8 +100,8 @@ main()
     root=$(make_server_dir)
     trap finish EXIT
     chmod 0777 "$root"
-    start before "$1"
-    start after "$2"
+    start before "$(realpath "$1")"
+    start after "$(realpath "$2")"
     for clients in "${@:5}"; do
         for ((i = 0; i < SLICES; i++)); do
             for build in before after; do
@@ -105,6 +112,8 @@ main()
             printf '%-7s %4d clients %8.0f /s %7.1f us of the workers a write\n' "$build" "$clients" \
                 "$(median "$root/$build/rates$clients")" "$(median "$root/$build/times$clients")"
         done
+        printf '%-7s %4d clients %8.2f    %7.2f\n' ratio "$clients" \
+            "$(median <(ratios "rates$clients"))" "$(median <(ratios "times$clients"))"
     done
 }
 
