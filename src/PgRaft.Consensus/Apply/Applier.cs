@@ -1,8 +1,9 @@
 // Applies committed entries to the state machine, in order, exactly once each; takes snapshots
 // (Applier.Snapshots.cs) and installs those of a leader or of a backup.
 //
-// Threading: one loop applies; _turn keeps it apart from an installation. A snapshot is written
-// beside it from an immutable image, so applying never waits for one.
+// Threading: the thread that learns of a commit applies it, if that is quick; a loop on the pool
+// does the rest. _turn keeps them apart, and from an installation. A snapshot is written beside
+// them from an immutable image, so applying never waits for one.
 // Failure: anything thrown here means the state machine can no longer be trusted: the node ends.
 using System.Diagnostics;
 using System.Threading.Channels;
@@ -22,9 +23,10 @@ internal sealed partial class Applier : IAsyncDisposable
     private const int BatchEntries = 512;
     private const int BatchBytes = 1024 * 1024;
 
-    // So few entries, and so small, that applying them takes less than waking the thread for it.
-    private const int FewEntries = 4;
-    private const int FewBytes = 64 * 1024;
+    // So few entries, and so small, that the thread of all sockets, or the log's, can apply them
+    // in about a millisecond. Waking another for each batch costs a tenth of all that a write does.
+    private const int QuickEntries = 256;
+    private const int QuickBytes = 64 * 1024;
     private readonly StateMachine _stateMachine;
     private readonly SegmentedLog _log;
     private readonly SnapshotStore _snapshots;
@@ -36,7 +38,6 @@ internal sealed partial class Applier : IAsyncDisposable
         new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
     private readonly SemaphoreSlim _turn = new(1, 1);
-    private readonly ProposalTable _proposals = new();
     private readonly IndexWaiters _waiters = new();
     private readonly CancellationTokenSource _stopping = new();
     private readonly List<LogRecord> _batch = new(BatchEntries);
@@ -83,6 +84,12 @@ internal sealed partial class Applier : IAsyncDisposable
     /// <summary>Told of what was applied and of snapshots.</summary>
     public NodeMeters Meters { get; init; } = new();
 
+    /// <summary>The proposals that wait; each is added before its entry can be committed.</summary>
+    public ProposalTable Proposals { get; } = new();
+
+    // Entries that are committed and not applied.
+    private long Backlog => Volatile.Read(ref _commitIndex) - AppliedIndex;
+
     /// <summary>Starts applying.</summary>
     public void Start()
     {
@@ -90,17 +97,36 @@ internal sealed partial class Applier : IAsyncDisposable
         OptionsChanged();
     }
 
-    /// <summary>Registers a proposal; to be called before its entry can be committed.</summary>
-    public PendingProposal Register(long index, long term) => _proposals.Add(index, term);
-
     /// <summary>
     /// Entries up to an index are committed and durable here. Calls may overtake each other. The
-    /// caller's thread may apply a few entries and run what waits for them.
+    /// caller's thread may apply them and run what waits for them.
     /// </summary>
     public void CommitAdvanced(long commitIndex)
     {
         RaiseCommit(commitIndex);
-        if (!TryApplyHere())
+        if (Backlog <= QuickEntries && _turn.Wait(0, CancellationToken.None))
+        {
+            try
+            {
+                // The log may still become durable after this was disposed.
+                if (!_stopping.IsCancellationRequested && !_log.IsOnlyOnDisk(_appliedIndex + 1)
+                    && ReadBatch(QuickEntries, QuickBytes) && _batch.TrueForAll(IsQuick))
+                {
+                    ApplyBatch();
+                }
+            }
+            catch (Exception e)
+            {
+                _failed(e);
+                return;
+            }
+            finally
+            {
+                _turn.Release();
+            }
+        }
+
+        if (Backlog > 0)
         {
             _signal.Writer.TryWrite(true);
         }
@@ -148,10 +174,10 @@ internal sealed partial class Applier : IAsyncDisposable
             _turn.Release();
         }
 
-        _proposals.LoseUpTo(
+        Proposals.LoseUpTo(
             AppliedIndex, "This node fell behind and installed a snapshot of a later state.");
         long term = _stateMachine.AppliedTerm;
-        foreach (var older in _proposals.TakeOlder(AppliedIndex, term))
+        foreach (var older in Proposals.TakeOlder(AppliedIndex, term))
         {
             older.Applied(term, default);
         }
@@ -210,7 +236,7 @@ internal sealed partial class Applier : IAsyncDisposable
         var snapshotting = _snapshotting;
         _turn.Release();
         await snapshotting.ConfigureAwait(false);
-        _proposals.LoseUpTo(long.MaxValue, "The node stopped before the write was applied.");
+        Proposals.LoseUpTo(long.MaxValue, "The node stopped before the write was applied.");
     }
 
     private async Task RunAsync()
@@ -223,7 +249,7 @@ internal sealed partial class Applier : IAsyncDisposable
                 while (await ApplyNextAsync().ConfigureAwait(false))
                 {
                     // There may be seconds of work, and the pool has one thread as a rule.
-                    if (Volatile.Read(ref _commitIndex) > AppliedIndex)
+                    if (Backlog > 0)
                     {
                         await Task.Yield();
                     }
@@ -249,42 +275,6 @@ internal sealed partial class Applier : IAsyncDisposable
         }
     }
 
-    // False when the loop has to do it: it is at work, or there is more than a little to do.
-    private bool TryApplyHere()
-    {
-        if (Volatile.Read(ref _commitIndex) - AppliedIndex > FewEntries
-            || !_turn.Wait(0, CancellationToken.None))
-        {
-            return false;
-        }
-
-        try
-        {
-            // The log may still become durable after this was disposed.
-            if (_stopping.IsCancellationRequested)
-            {
-                return false;
-            }
-
-            if (!_log.IsOnlyOnDisk(_appliedIndex + 1)
-                && ReadBatch(FewEntries, FewBytes) && _batch.TrueForAll(IsLight))
-            {
-                ApplyRead();
-            }
-
-            return AppliedIndex == Volatile.Read(ref _commitIndex);
-        }
-        catch (Exception e)
-        {
-            _failed(e);
-            return true;
-        }
-        finally
-        {
-            _turn.Release();
-        }
-    }
-
     private async ValueTask<bool> ApplyNextAsync()
     {
         await _turn.WaitAsync(_stopping.Token).ConfigureAwait(false);
@@ -298,7 +288,7 @@ internal sealed partial class Applier : IAsyncDisposable
             bool any = ReadBatch(BatchEntries, BatchBytes);
             if (any)
             {
-                ApplyRead();
+                ApplyBatch();
             }
             else
             {
@@ -318,7 +308,7 @@ internal sealed partial class Applier : IAsyncDisposable
     {
         _batch.Clear();
         long from = _appliedIndex + 1;
-        long count = Math.Min(maxEntries, Volatile.Read(ref _commitIndex) - _appliedIndex);
+        long count = Math.Min(maxEntries, Backlog);
         if (count <= 0)
         {
             return false;
@@ -330,13 +320,12 @@ internal sealed partial class Applier : IAsyncDisposable
     }
 
     // A compaction may have any number of revisions to drop, and a value may be large.
-    private static bool IsLight(LogRecord record) => record.Kind != EntryKind.Command
-        || (record.Payload.Length <= FewBytes
-            && Command.TryDecode(record.Payload.Span, out var command) == CommandDecodeStatus.Ok
-            && command.Type != CommandType.KvCompact);
+    private static bool IsQuick(LogRecord record) => record.Kind != EntryKind.Command
+        || (record.Payload.Length <= QuickBytes
+            && Command.TypeOf(record.Payload.Span) != CommandType.KvCompact);
 
     // With _turn held. What was applied shows everywhere before anybody is told of it.
-    private void ApplyRead()
+    private void ApplyBatch()
     {
         long began = Stopwatch.GetTimestamp();
         (_lastIndex, _lastTerm) = (_appliedIndex, _stateMachine.AppliedTerm);
@@ -373,7 +362,7 @@ internal sealed partial class Applier : IAsyncDisposable
         }
 
         (_lastIndex, _lastTerm) = (record.Index, record.Term);
-        if (_proposals.Take(record.Index) is { } proposal)
+        if (Proposals.Take(record.Index) is { } proposal)
         {
             _answers.Add((proposal, record.Term, result));
         }
@@ -381,7 +370,7 @@ internal sealed partial class Applier : IAsyncDisposable
         // Of a leader that was deposed. Nothing else would ever tell, unless as many entries came.
         if (beginsTerm)
         {
-            foreach (var older in _proposals.TakeOlder(record.Index, record.Term))
+            foreach (var older in Proposals.TakeOlder(record.Index, record.Term))
             {
                 _answers.Add((older, record.Term, default));
             }
@@ -411,5 +400,4 @@ internal sealed partial class Applier : IAsyncDisposable
     [LoggerMessage(301, LogLevel.Information,
         "installed the leader's snapshot at log index {Index}")]
     private static partial void LogInstalled(ILogger logger, long index);
-
 }

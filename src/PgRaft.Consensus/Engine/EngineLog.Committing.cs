@@ -1,5 +1,5 @@
 // How the commit index grows: on a leader by what a majority has, on a follower by what its leader
-// says.
+// says (EngineLog.Following.cs), and on both no further than their own disk.
 //
 // Why it is hard: the term may end between the count and here. So it is looked at under _gate,
 // under which a new one is saved as well. That may take as long as the disk likes, and the thread
@@ -51,24 +51,6 @@ internal sealed partial class EngineLog
         AnnounceCommit(committed);
     }
 
-    /// <summary>Commits what the leader of a term says is committed, as far as an index up to which
-    /// this node has its log.</summary>
-    public void CommitFollowing(long term, long index)
-    {
-        long committed = 0;
-        lock (_gate)
-        {
-            if (_terms.Term == term && _ledTerm != term)
-            {
-                _wantedCommitIndex = Math.Max(
-                    _wantedCommitIndex, Math.Min(index, _log.LastIndex));
-                committed = MoveCommit();
-            }
-        }
-
-        AnnounceCommit(committed);
-    }
-
     private async Task CommitLaterAsync(long term, Configuration voters, long index)
     {
         await DedicatedThread.SwitchTo();
@@ -78,5 +60,65 @@ internal sealed partial class EngineLog
         }
 
         Commit(term, voters, index);
+    }
+
+    // Called with _gate held; the only place that moves the commit index.
+    private void SetCommit(long commitIndex)
+    {
+        try
+        {
+            Invariants.CommitMonotonic(_commitIndex, commitIndex);
+            Invariants.DurabilityBeforeAcknowledgement(commitIndex, _log.DurableIndex);
+        }
+        catch (InvariantViolatedException e)
+        {
+            Failed?.Invoke(e);
+            throw;
+        }
+
+        Volatile.Write(ref _commitIndex, commitIndex);
+    }
+
+    private void OnDurable(long durableIndex)
+    {
+        if (!Volatile.Read(ref _isAnswering))
+        {
+            Written?.Invoke();
+            AdvanceCommit();
+            Changed?.Invoke();
+        }
+    }
+
+    private void AdvanceCommit()
+    {
+        long committed;
+        lock (_gate)
+        {
+            committed = MoveCommit();
+        }
+
+        AnnounceCommit(committed);
+    }
+
+    // With _gate held. To be announced without it; 0 = it did not move.
+    private long MoveCommit()
+    {
+        long commitIndex = Math.Min(_wantedCommitIndex, _log.DurableIndex);
+        if (commitIndex <= _commitIndex)
+        {
+            return 0;
+        }
+
+        SetCommit(commitIndex);
+        return commitIndex;
+    }
+
+    private void AnnounceCommit(long commitIndex)
+    {
+        if (commitIndex > 0)
+        {
+            _applier.CommitAdvanced(commitIndex);
+            _commitWaiters.Reached(commitIndex);
+        }
     }
 }

@@ -1,9 +1,12 @@
-// What a follower takes from its leader without asking the engine (hazard 50).
+// What a follower takes from its leader: entries, and the commit index.
 //
 // Why it is hard: the engine may begin an election meanwhile, and its lock is not held. So the term
 // is looked at under _gate, under which a new one is saved as well: an entry is taken before this
 // node has gone on to a later term, or not at all.
-// Threading: as the log; a caller keeps requests of members apart. Failure: as the engine's append.
+// Threading: as the log; a caller keeps requests of members apart. Failure: as appending.
+using System.Runtime.InteropServices;
+using PgRaft.Consensus.Membership;
+using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Storage;
 
 namespace PgRaft.Consensus.Engine;
@@ -15,35 +18,55 @@ internal sealed partial class EngineLog
 
     /// <summary>
     /// Takes entries by the rules of a receiver, and commits what the leader says is committed, as
-    /// far as these entries reach. When it returns true they are on disk.
+    /// far as the message reaches. When it returns true they are on disk.
     /// </summary>
-    /// <param name="term">The leader's; it must be known that nobody else leads it.</param>
-    /// <param name="records">At least one, from <paramref name="previousIndex"/> + 1 on.</param>
-    /// <param name="previousIndex">The entry before them.</param>
-    /// <param name="previousTerm">Its term in the leader's log.</param>
-    /// <param name="commitIndex">The leader's.</param>
+    /// <param name="append">It must be known that no other node leads its term.</param>
     /// <returns>False when nothing was taken: the term is another, or the log parts from the
     /// leader's before these entries.</returns>
     /// <remarks><i>Source</i>: Ongaro 2014, figure 3.1, AppendEntries, receiver.</remarks>
-    public async ValueTask<bool> FollowAsync(
-        long term, List<LogRecord> records, long previousIndex, long previousTerm, long commitIndex)
+    public async ValueTask<bool> FollowAsync(AppendMessage append)
     {
-        bool isNewConfiguration;
-        long last;
+        var (term, previousIndex, previousTerm, commitIndex, entries) = append;
+        bool isNewConfiguration = false;
         lock (_gate)
         {
-            if (_terms.Term != term || TermAt(previousIndex) != previousTerm)
+            if (_terms.Term != term || previousTerm < 0 || TermAt(previousIndex) != previousTerm)
             {
                 return false;
             }
 
-            isNewConfiguration = AppendReceived(records);
-            last = records[^1].Index;
-            _wantedCommitIndex = Math.Max(_wantedCommitIndex, Math.Min(commitIndex, last));
-            Volatile.Write(ref _isAnswering, true);
+            if (entries.Count > 0)
+            {
+                Invariants.LeaderAppendOnly(_ledTerm, term);
+                RequireCommittedKept(entries);
+                _log.AppendRange(CollectionsMarshal.AsSpan(entries));
+                Invariants.LogMatching(previousIndex, previousTerm, TermAt(previousIndex));
+                Invariants.DurabilityBeforeAcknowledgement(_commitIndex, _log.DurableIndex);
+                isNewConfiguration = FollowConfigurations(entries);
+                Volatile.Write(ref _isAnswering, true);
+            }
+
+            if (_ledTerm != term)
+            {
+                _wantedCommitIndex = Math.Max(
+                    _wantedCommitIndex, Math.Min(commitIndex, append.LastIndex));
+            }
         }
 
-        await SyncReceivedAsync(last, isNewConfiguration).ConfigureAwait(false);
+        if (entries.Count == 0)
+        {
+            AdvanceCommit();
+            return true;
+        }
+
+        if (isNewConfiguration)
+        {
+            ConfigurationChanged?.Invoke();
+        }
+
+        // Not cancellable: the entries are in the log whether or not the leader still waits.
+        await _log.WaitDurableAsync(append.LastIndex, continueOnWriter: true).ConfigureAwait(false);
+        Invariants.DurabilityBeforeAcknowledgement(append.LastIndex, _log.DurableIndex);
         return true;
     }
 
@@ -77,5 +100,36 @@ internal sealed partial class EngineLog
         }
 
         AnnounceCommit(committed);
+    }
+
+    private void RequireCommittedKept(List<LogRecord> entries)
+    {
+        foreach (var record in entries)
+        {
+            if (record.Index > _commitIndex)
+            {
+                return;
+            }
+
+            Invariants.LeaderCompleteness(record.Index, _log.TermAt(record.Index), record.Term);
+        }
+    }
+
+    // With _gate held, after these were appended. Whether another configuration is in effect.
+    private bool FollowConfigurations(List<LogRecord> entries)
+    {
+        var before = _configurations.Latest;
+        _configurations.DropTruncated(_log.TermAt, _commitIndex);
+        foreach (var record in entries)
+        {
+            if (record.Kind == EntryKind.Configuration
+                && record.Index > _configurations.Latest.Index)
+            {
+                _configurations.Append(
+                    record.Index, record.Term, Configuration.Decode(record.Payload.Span));
+            }
+        }
+
+        return _configurations.Latest != before;
     }
 }

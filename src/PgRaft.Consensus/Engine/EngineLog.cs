@@ -12,7 +12,6 @@
 // Threading: any thread; _gate orders appends, commits and installations. It is held for memory
 // work, and for the sync of the term file, which is rare. Failure: a storage error is final and
 // ends the node, as a broken invariant does: Failed is raised, whoever the caller is.
-using System.Runtime.InteropServices;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
@@ -37,7 +36,6 @@ internal sealed partial class EngineLog
     private long _commitIndex;
     private long _wantedCommitIndex;
     private long _ledTerm;
-    private long _closedTerm;
 
     /// <summary>Takes over the opened storage.</summary>
     public EngineLog(
@@ -122,58 +120,6 @@ internal sealed partial class EngineLog
         return term < 0 && _snapshots.Current is { } s && s.Index == index ? s.Term : term;
     }
 
-    /// <summary>
-    /// Appends a command of the leader of <paramref name="term"/> and registers its waiter, so
-    /// that it cannot be applied before somebody waits for it.
-    /// </summary>
-    /// <returns>The waiter; null when the term is over or closed.</returns>
-    public PendingProposal? Propose(long term, ReadOnlySpan<byte> command)
-    {
-        PendingProposal pending;
-        lock (_gate)
-        {
-            if (_terms.Term != term || _closedTerm == term)
-            {
-                return null;
-            }
-
-            long index = AppendOwn(term, EntryKind.Command, command, Gathers());
-            pending = _applier.Register(index, term);
-        }
-
-        return pending;
-    }
-
-    /// <summary>As <see cref="Propose"/>, with a configuration, which takes effect at once.
-    /// </summary>
-    public PendingProposal? ProposeConfiguration(long term, Configuration configuration)
-    {
-        PendingProposal pending;
-        lock (_gate)
-        {
-            if (_terms.Term != term || _closedTerm == term)
-            {
-                return null;
-            }
-
-            long index = AppendOwn(term, EntryKind.Configuration, configuration.Bytes.Span);
-            _configurations.Append(index, term, configuration);
-            pending = _applier.Register(index, term);
-        }
-
-        ConfigurationChanged?.Invoke();
-        return pending;
-    }
-
-    /// <summary>Whether the log grows in a term: not while its leader hands over.</summary>
-    public void CloseTerm(long term, bool closed)
-    {
-        lock (_gate)
-        {
-            _closedTerm = closed ? term : 0;
-        }
-    }
-
     /// <summary>Waits until an index is committed here.</summary>
     public ValueTask WaitCommittedAsync(long index, CancellationToken token) =>
         _commitWaiters.WaitAsync(index, () => CommitIndex, token);
@@ -211,7 +157,7 @@ internal sealed partial class EngineLog
         long index;
         lock (_gate)
         {
-            if (entry.Term != _terms.Term || entry.Term == _closedTerm)
+            if (!IsOpen(entry.Term))
             {
                 return ValueTask.FromException<long>(new NotLeaderException());
             }
@@ -223,22 +169,12 @@ internal sealed partial class EngineLog
         return new(index);
     }
 
-    async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<T>(
-        ILogEntryProducer<T> entries, long startIndex, bool skipCommitted, CancellationToken token)
-    {
-        var records = new List<LogRecord>(checked((int)entries.RemainingCount));
-        while (await entries.MoveNextAsync().ConfigureAwait(false))
-        {
-            records.Add(((EngineEntry)(object)entries.Current!).Record);
-        }
-
-        if (records.Count == 0)
-        {
-            return;
-        }
-
-        await SyncReceivedAsync(records[^1].Index, AppendReceived(records)).ConfigureAwait(false);
-    }
+    // The engine hears of heartbeats only.
+    ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<T>(
+        ILogEntryProducer<T> entries, long startIndex, bool skipCommitted,
+        CancellationToken token) => entries.RemainingCount == 0
+            ? ValueTask.CompletedTask
+            : throw new NotSupportedException("Entries do not go through the engine.");
 
     async ValueTask IAuditTrail<IRaftLogEntry>.AppendAsync<T>(
         T entry, long startIndex, CancellationToken token)
@@ -268,7 +204,7 @@ internal sealed partial class EngineLog
         CancellationToken token)
     {
         EngineEntry[] entries = reader.LogEntryMetadataOnly
-            ? [new EngineEntry(TermAt(startIndex), default)]
+            ? [new EngineEntry(TermAt(startIndex))]
             : [];
         return reader.ReadAsync<EngineEntry, EngineEntry[]>(entries, null, token);
     }
@@ -283,127 +219,6 @@ internal sealed partial class EngineLog
         MemoryManagement = MemoryManagementStrategy.PrivateMemory,
         ChunkSize = Environment.SystemPageSize,
     };
-
-    private bool AppendReceived(List<LogRecord> records)
-    {
-        bool changed = false;
-        lock (_gate)
-        {
-            var before = _configurations.Latest;
-            Invariants.LeaderAppendOnly(_ledTerm, _terms.Term);
-            RequireCommittedKept(records);
-            _log.AppendRange(CollectionsMarshal.AsSpan(records));
-            Invariants.DurabilityBeforeAcknowledgement(_commitIndex, _log.DurableIndex);
-            _configurations.DropTruncated(_log.TermAt, _commitIndex);
-            foreach (var record in records)
-            {
-                if (record.Kind == EntryKind.Configuration
-                    && record.Index > _configurations.Latest.Index)
-                {
-                    _configurations.Append(
-                        record.Index, record.Term, Configuration.Decode(record.Payload.Span));
-                }
-            }
-
-            changed = _configurations.Latest != before;
-        }
-
-        return changed;
-    }
-
-    // Nothing is acknowledged before it is on disk. Not cancellable: the entries are in
-    // the log whether or not anybody still waits.
-    private async ValueTask SyncReceivedAsync(long lastIndex, bool isNewConfiguration)
-    {
-        if (isNewConfiguration)
-        {
-            ConfigurationChanged?.Invoke();
-        }
-
-        await _log.WaitDurableAsync(lastIndex, continueOnWriter: true).ConfigureAwait(false);
-        Invariants.DurabilityBeforeAcknowledgement(lastIndex, _log.DurableIndex);
-    }
-
-    private void RequireCommittedKept(List<LogRecord> records)
-    {
-        foreach (var record in records)
-        {
-            if (record.Index > _commitIndex)
-            {
-                return;
-            }
-
-            Invariants.LeaderCompleteness(record.Index, _log.TermAt(record.Index), record.Term);
-        }
-    }
-
-    // As the leader of the term, called with _gate held.
-    private long AppendOwn(
-        long term, EntryKind kind, ReadOnlySpan<byte> payload, bool gathers = false)
-    {
-        _ledTerm = term;
-        return _log.Append(term, kind, payload, gathers);
-    }
-
-    // Called with _gate held; the only place that moves the commit index.
-    private void SetCommit(long commitIndex)
-    {
-        try
-        {
-            Invariants.CommitMonotonic(_commitIndex, commitIndex);
-            Invariants.DurabilityBeforeAcknowledgement(commitIndex, _log.DurableIndex);
-        }
-        catch (InvariantViolatedException e)
-        {
-            Failed?.Invoke(e);
-            throw;
-        }
-
-        Volatile.Write(ref _commitIndex, commitIndex);
-    }
-
-    private void OnDurable(long durableIndex)
-    {
-        if (!Volatile.Read(ref _isAnswering))
-        {
-            Written?.Invoke();
-            AdvanceCommit();
-            Changed?.Invoke();
-        }
-    }
-
-    private void AdvanceCommit()
-    {
-        long committed;
-        lock (_gate)
-        {
-            committed = MoveCommit();
-        }
-
-        AnnounceCommit(committed);
-    }
-
-    // With _gate held. To be announced without it; 0 = it did not move.
-    private long MoveCommit()
-    {
-        long commitIndex = Math.Min(_wantedCommitIndex, _log.DurableIndex);
-        if (commitIndex <= _commitIndex)
-        {
-            return 0;
-        }
-
-        SetCommit(commitIndex);
-        return commitIndex;
-    }
-
-    private void AnnounceCommit(long commitIndex)
-    {
-        if (commitIndex > 0)
-        {
-            _applier.CommitAdvanced(commitIndex);
-            _commitWaiters.Reached(commitIndex);
-        }
-    }
 
     private async Task InstallAsync(IncomingSnapshot snapshot)
     {

@@ -4,9 +4,9 @@
 // docs/consensus.md for the list. Guards live where they act: replies and deadlines in the
 // members, refusals of requests in *Requests, log rules in EngineLog.
 // Threading: as the engine's own, any thread. Failure: exceptions of the log end the node.
+using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Microsoft.Extensions.Logging;
-using PgRaft.Consensus.Storage;
 
 namespace PgRaft.Consensus.Engine;
 
@@ -138,13 +138,13 @@ internal sealed class RaftEngine : RaftCluster<Member>
         int sender, long term, long lastIndex, long lastTerm, CancellationToken token) =>
         VoteAsync(MemberId.FromNodeId(sender), term, lastIndex, lastTerm, 0, token);
 
-    /// <summary>Handles an append request, but for its commit index.</summary>
-    public ValueTask<Result<ReplicationStatus>> OnAppendAsync(
-        int sender, long term, IReadOnlyList<LogRecord> records, long previousIndex,
-        long previousTerm, CancellationToken token) =>
+    /// <summary>Follows the sender, unless its term is over: of the result only the term counts.
+    /// </summary>
+    public ValueTask<Result<ReplicationStatus>> OnHeartbeatAsync(
+        int sender, long term, CancellationToken token) =>
         AppendEntriesAsync(
-            MemberId.FromNodeId(sender), term, new ReceivedEntries(records), previousIndex,
-            previousTerm, 0, 0, token);
+            MemberId.FromNodeId(sender), term, ILogEntryProducer<EngineEntry>.Empty, 0, 0, 0, 0,
+            token);
 
     /// <summary>Installs a snapshot that arrived whole.</summary>
     public ValueTask<Result<HeartbeatResult>> OnSnapshotAsync(
@@ -162,7 +162,7 @@ internal sealed class RaftEngine : RaftCluster<Member>
 /// <param name="electionTimeoutMs">Lower election timeout; the upper is twice it.</param>
 internal sealed class EngineOptions(int electionTimeoutMs) : IClusterMemberConfiguration
 {
-    // A leader's rounds have nothing to do (RemoteMember).
+    // A leader's rounds only learn what the replicator has done (RemoteMember).
     private const double RoundMs = 3_600_000;
 
     /// <inheritdoc/>

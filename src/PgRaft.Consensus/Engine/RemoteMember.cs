@@ -1,5 +1,5 @@
-// A peer as the engine knows it: a voter. How much of the log it has is the replicator's matter, so
-// the engine's rounds find nothing to do.
+// A peer as the engine knows it: a voter. The engine's rounds send it nothing: they are told how
+// much of the log it has, as the replicator knows.
 //
 // A vote is one short try, and a silent voter is not waited for once the others have decided,
 // because the engine waits for every answer (hazard 6).
@@ -150,15 +150,19 @@ internal sealed class RemoteMember(
     /// <inheritdoc/>
     public override Task<Result<ReplicationStatus>> AppendEntriesAsync<TEntry, TList>(
         long term, TList entries, long prevLogIndex, long prevLogTerm, long commitIndex,
-        CancellationToken token) => Task.FromResult(new Result<ReplicationStatus>
+        CancellationToken token)
+    {
+        // Never "unavailable": when a term ends for want of a majority is the replicator's matter.
+        long matchIndex = link.ProgressIn(term).MatchIndex;
+        var result = matchIndex >= prevLogIndex
+            ? HeartbeatResult.Replicated
+            : HeartbeatResult.Rejected;
+        return Task.FromResult(new Result<ReplicationStatus>
         {
             Term = term,
-            Value = new ReplicationStatus
-            {
-                Result = HeartbeatResult.Replicated,
-                LastIndex = prevLogIndex,
-            },
+            Value = new ReplicationStatus { Result = result, LastIndex = matchIndex },
         });
+    }
 
     /// <inheritdoc/>
     public override Task<Result<HeartbeatResult>> InstallSnapshotAsync(

@@ -60,9 +60,13 @@ internal sealed partial class Candidacy(
     public bool MayCampaign()
     {
         engine.Value.RestoreElectionTimeout();
+        if (following.IsAppending)
+        {
+            return false;
+        }
+
         SayElectionTimeout();
-        return active.IsSettled && !disk.IsStalled && !following.IsPassed
-            && (MayCampaignEarly || !MustWait);
+        return active.IsSettled && !disk.IsStalled && (MayCampaignEarly || !MustWait);
     }
 
     /// <summary>This node does not campaign for a while: another is to lead.</summary>

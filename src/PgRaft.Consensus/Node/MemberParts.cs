@@ -39,7 +39,7 @@ internal sealed class MemberParts
         Peers = new PeerFactory(options, Greetings, setup.Meters, security, logger);
         Disk = new DiskWatch(storage.Log, storage.Terms, options.ElectionTimeoutMs);
         Lockout = new VoteLockout(options, storage.Terms);
-        Following = new EngineFollowing(options);
+        Following = new EngineFollowing(options, Engine);
         Candidacy = new Candidacy(
             options, Log, Loop, Active, Engine, Following, Lockout, Disk, History, logger);
         Others = new OtherMembers(

@@ -78,7 +78,7 @@ internal sealed class NodeParts : IAsyncDisposable
         var (options, member) = (setup.Options, Member);
         var (log, engine, turn) = (member.Log, member.Engine, member.Turn);
         var appends = new AppendRequests(
-            options, log, engine, member.Following, member.Lockout, member.Disk, member.Versions,
+            options, log, member.Following, member.Lockout, member.Disk, member.Versions,
             member.Keeper, member.Contact, member.Admission, turn);
         return new PeerRequests(
             log, member.Loop, member.Greetings, member.Admission,

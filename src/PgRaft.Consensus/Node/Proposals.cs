@@ -26,43 +26,31 @@ internal sealed class Proposals(
     private TaskCompletionSource _reopened = NewSignal();
 
     /// <summary>As <see cref="IRaftNode.ProposeAsync"/>.</summary>
-    public ValueTask<Proposal> ProposeAsync(
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<Proposal> ProposeAsync(
         ReadOnlyMemory<byte> command, long expectedTerm, CancellationToken token)
     {
         long began = Stopwatch.GetTimestamp();
-        if (loop.View.LeaderTerm is { } leaderTerm
-            && (expectedTerm == 0 || expectedTerm == leaderTerm.Term)
-            && !token.IsCancellationRequested && IsReadableByAll(command.Span)
-            && log.TryPropose(leaderTerm.Term, command.Span, out var pending)
-            && pending is not null)
-        {
-            return AnswerAsync(pending, began, token);
-        }
-
-        return ProposeLaterAsync(command, expectedTerm, began, token);
-    }
-
-    /// <summary>Leadership is being handed over: new proposals wait.</summary>
-    public void Close(long term) => log.CloseTerm(term, closed: true);
-
-    /// <summary>It was not: they go on.</summary>
-    public void Reopen(long term)
-    {
-        log.CloseTerm(term, closed: false);
-        WakeWaiting();
-    }
-
-    /// <summary>Proposals that wait for the term to be open again find out who leads.</summary>
-    public void WakeWaiting() => Interlocked.Exchange(ref _reopened, NewSignal()).TrySetResult();
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Proposal> AnswerAsync(
-        PendingProposal pending, long began, CancellationToken token)
-    {
-        loop.Post(new EntriesAppended());
-        using var registration = pending.GiveUpWith(token);
         try
         {
+            var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
+            if (expectedTerm != 0 && expectedTerm < leaderTerm.Term)
+            {
+                var past = OutcomeOfPastTerm(command.Span, leaderTerm.Term);
+                Count(past.Result.Status);
+                return past;
+            }
+
+            RequireTerm(expectedTerm, leaderTerm.Term);
+            RequireTime(token);
+            RequireReadableByAll(command.Span);
+
+            // A copy for later: the caller may reuse its memory once this method has returned.
+            var pending = log.TryPropose(leaderTerm.Term, command.Span)
+                ?? await AppendLaterAsync(leaderTerm, command.ToArray(), token)
+                    .ConfigureAwait(false);
+            loop.Post(new EntriesAppended());
+            using var registration = pending.GiveUpWith(token);
             var proposal = await pending.Outcome.ConfigureAwait(false);
             if (proposal.Result.Status == StatusCode.Ok)
             {
@@ -79,34 +67,18 @@ internal sealed class Proposals(
         }
     }
 
-    // Whatever is not simple: another term, a log that is busy, leadership that is handed over.
-    private async ValueTask<Proposal> ProposeLaterAsync(
-        ReadOnlyMemory<byte> command, long expectedTerm, long began, CancellationToken token)
+    /// <summary>Leadership is being handed over: new proposals wait.</summary>
+    public void Close(long term) => log.CloseTerm(term, closed: true);
+
+    /// <summary>It was not: they go on.</summary>
+    public void Reopen(long term)
     {
-        PendingProposal pending;
-        try
-        {
-            var leaderTerm = loop.View.LeaderTerm ?? throw leader.NotLeader();
-            if (expectedTerm != 0 && expectedTerm < leaderTerm.Term)
-            {
-                var past = OutcomeOfPastTerm(command.Span, leaderTerm.Term);
-                Count(past.Result.Status);
-                return past;
-            }
-
-            RequireTerm(expectedTerm, leaderTerm.Term);
-
-            // The caller may use its memory for something else once this method has returned.
-            pending = await AppendAsync(leaderTerm, command.ToArray(), token).ConfigureAwait(false);
-        }
-        catch (PgraftException e)
-        {
-            Count(e.Code);
-            throw;
-        }
-
-        return await AnswerAsync(pending, began, token).ConfigureAwait(false);
+        log.CloseTerm(term, closed: false);
+        WakeWaiting();
     }
+
+    /// <summary>Proposals that wait for the term to be open again find out who leads.</summary>
+    public void WakeWaiting() => Interlocked.Exchange(ref _reopened, NewSignal()).TrySetResult();
 
     private void Count(StatusCode code) => (code switch
     {
@@ -125,16 +97,19 @@ internal sealed class Proposals(
         }
     }
 
-    // While a term is being written the log is busy; while leadership is handed over its term is
-    // closed, and the proposal waits until it is open again or another member leads.
-    private async ValueTask<PendingProposal> AppendAsync(
-        LeaderTerm leaderTerm, byte[] command, CancellationToken token)
+    private static void RequireTime(CancellationToken token)
     {
         if (token.IsCancellationRequested)
         {
             throw new PgraftException(StatusCode.NotDone, "time ran out before the write was sent");
         }
+    }
 
+    // While a term is being written the log is busy; while leadership is handed over its term is
+    // closed, and the proposal waits until it is open again or another member leads.
+    private async ValueTask<PendingProposal> AppendLaterAsync(
+        LeaderTerm leaderTerm, byte[] command, CancellationToken token)
+    {
         while (true)
         {
             var reopened = Volatile.Read(ref _reopened);
@@ -143,13 +118,9 @@ internal sealed class Proposals(
                 throw leader.NotLeader();
             }
 
-            if (!IsReadableByAll(command))
-            {
-                throw NotReadableByAll(command);
-            }
-
-            if (await log.ProposeLateAsync(leaderTerm.Term, command, token).ConfigureAwait(false)
-                is { } pending)
+            RequireReadableByAll(command);
+            if (await log.ProposeWhenFreeAsync(leaderTerm.Term, command, token)
+                .ConfigureAwait(false) is { } pending)
             {
                 return pending;
             }
@@ -173,22 +144,19 @@ internal sealed class Proposals(
     }
 
     // A member that reads less may have come since the command was made.
-    private bool IsReadableByAll(ReadOnlySpan<byte> command)
+    private void RequireReadableByAll(ReadOnlySpan<byte> command)
     {
         int version = Command.VersionOf(command);
         if (version > versions.Written)
         {
-            return false;
+            throw new PgraftException(
+                StatusCode.NotDone,
+                $"the write has data version {version}, which not every member reads",
+                $"The newest that all of them read is {versions.Written}.");
         }
 
         versions.Holds(version);
-        return true;
     }
-
-    private PgraftException NotReadableByAll(ReadOnlySpan<byte> command) => new(
-        StatusCode.NotDone,
-        $"the write has data version {Command.VersionOf(command)}, which not every member reads",
-        $"The newest that all of them read is {versions.Written}.");
 
     // A leader serves when an entry of its own term has been applied, and with it everything of
     // earlier terms that will ever be (Ongaro 2014 §3.6.2): what has no result by then never will.

@@ -2,7 +2,6 @@
 // in parts, each of which is a heartbeat and is answered. Sent whole, a large entry on a slow link
 // is silence for both sides, for longer than an election timeout.
 // Threading: as the rest. Failure: as an append; the parts that a member has are not sent again.
-using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Transport;
 
@@ -63,12 +62,10 @@ internal sealed partial class MemberLink
     {
         var (term, parts) = (call.Outbox.Term, call.Parts);
         var body = new BodyReader(answer);
-        long theirTerm = body.Int64();
-        bool isRefused = (HeartbeatResult)body.Byte() == HeartbeatResult.Rejected;
-        long index = body.Int64();
+        var (theirTerm, isTaken, index) = AppendReply.Read(ref body);
         peer.Contact.Answered();
-        int here = isRefused ? 0 : Math.Clamp(body.Int32(), 0, parts.Range.Bytes);
-        if (!isRefused && theirTerm <= term && here < parts.Range.Bytes)
+        int here = isTaken ? Math.Clamp(body.Int32(), 0, parts.Range.Bytes) : 0;
+        if (isTaken && theirTerm <= term && here < parts.Range.Bytes)
         {
             _partSize.Answered(call.Bytes, context.Clock.GetElapsedTime(call.SentAt));
             parts.Here = here;
@@ -77,15 +74,15 @@ internal sealed partial class MemberLink
         }
 
         call.Outbox.Parts = null;
-        if (!isRefused)
+        if (isTaken)
         {
             peer.Meters.Replication.Record(context.Clock.GetTimestamp() - parts.BegunAt);
         }
 
         loop.Post(new AppendAnswered(term, this, new AppendAnswer(
             NodeId, call.SentAt, theirTerm,
-            isRefused ? AppendOutcome.Refused : AppendOutcome.Matched, parts.Range.PreviousIndex,
-            isRefused ? index : parts.Range.LastIndex, IsFar: false, peer.ElectionTimeoutMs)));
+            isTaken ? AppendOutcome.Matched : AppendOutcome.Refused, parts.Range.PreviousIndex,
+            isTaken ? parts.Range.LastIndex : index, IsFar: false, peer.ElectionTimeoutMs)));
     }
 
     // The next part may be long, and this is the thread that serves all sockets.

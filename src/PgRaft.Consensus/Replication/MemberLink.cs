@@ -1,5 +1,5 @@
-// What a leader sends to one member, and its answers. A message is written by the thread that has
-// the reason for it, and answered on the thread that reads the connection.
+// What a leader sends to one member. A message is written by the thread that has the reason for it,
+// and answered on the thread that reads the connection (MemberLink.Answers.cs).
 //
 // Why it is hard: that thread serves all sockets. So whatever is read from a disk has a thread of
 // its own, and a member that catches up is sent its next megabyte by the pool. And a term may end
@@ -9,7 +9,6 @@
 // to a member that is far away, each with a frame of its own. Failure: a member that
 // cannot be reached is the replicator's to try again. What cannot be read here is this node's
 // failure and not the member's: another node has it, so this one ends.
-using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
@@ -41,6 +40,15 @@ internal sealed partial class MemberLink(
 
     /// <inheritdoc/>
     public long FailedAt => peer.Contact.Presence.FailedAt;
+
+    private Peer Peer => peer;
+
+    private ReplicationContext Context => context;
+
+    private ConsensusLoop Loop => loop;
+
+    /// <summary>How far the member is; all 0 unless this node leads the term.</summary>
+    public MemberProgress ProgressIn(long term) => loop.ProgressOf(NodeId, term);
 
     /// <inheritdoc/>
     public void Send(long term, Message message)
@@ -143,15 +151,31 @@ internal sealed partial class MemberLink(
             if (ContinuesParts(outbox, message))
             {
                 SendPart(outbox);
+                return;
             }
-            else if (ReadBatch(outbox, message) is { } isHeld)
-            {
-                SendBatch(outbox, message, isHeld);
-            }
-            else
+
+            if (ReadBatch(outbox, message) is not { } isHeld)
             {
                 loop.Post(new LinkReady(outbox.Term, this));
+                return;
             }
+
+            var append = AppendOf(outbox.Term, message, outbox.Batch);
+            append.Write(outbox.Frame);
+            outbox.IsCatchingUp = outbox.Frame.Frame.Length > LongBytes;
+            if (BeginsParts(outbox, message))
+            {
+                SendPart(outbox);
+                return;
+            }
+
+            if (outbox.Batch.Count == 0)
+            {
+                context.HeartbeatSent();
+            }
+
+            var call = new AppendCall(this, outbox, message, append.LastIndex, isHeld);
+            peer.Consensus.Post(MessageType.Append, outbox.Frame, call);
         }
         catch (PgraftException e) when (e.Code == StatusCode.IoError)
         {
@@ -170,10 +194,11 @@ internal sealed partial class MemberLink(
         var frame = new FrameWriter();
         if (peer.Consensus.IsOpen && outbox.Parts is null && ReadWhole(outbox.Term, message, batch))
         {
-            Encode(frame, outbox.Term, message, context.Log.CommitIndex, batch);
+            AppendOf(outbox.Term, message, batch).Write(frame);
             if (frame.Frame.Length <= Math.Min(LongBytes, _partSize.Bytes))
             {
-                Post(outbox, message, frame, batch, isHeld: false);
+                var call = new AppendCall(this, outbox, message, message.LastIndex, isHeld: false);
+                peer.Consensus.Post(MessageType.Append, frame, call);
                 return;
             }
         }
@@ -259,85 +284,10 @@ internal sealed partial class MemberLink(
         }
     }
 
-    private void SendBatch(Outbox outbox, Message message, bool isHeld)
-    {
-        long commitIndex = message.Kind == MessageKind.Append
-            ? context.Log.CommitIndex
-            : message.PreviousIndex;
-        var (batch, frame) = (outbox.Batch, outbox.Frame);
-        Encode(frame, outbox.Term, message, commitIndex, batch);
-        outbox.IsCatchingUp = frame.Frame.Length > LongBytes;
-        if (BeginsParts(outbox, message))
-        {
-            SendPart(outbox);
-            return;
-        }
-
-        if (batch.Count == 0)
-        {
-            context.HeartbeatSent();
-        }
-
-        Post(outbox, message, frame, batch, isHeld);
-    }
-
-    private static void Encode(
-        FrameWriter frame, long term, Message message, long commitIndex, List<LogRecord> batch)
-    {
-        frame.Reset();
-        frame.Int64(term).Int64(message.PreviousIndex).Int64(message.PreviousTerm)
-            .Int64(commitIndex).Int32(batch.Count);
-        foreach (var record in batch)
-        {
-            frame.Int64(record.Term).Byte((byte)record.Kind).Bytes(record.Payload.Span);
-        }
-    }
-
-    private void Post(
-        Outbox outbox, Message message, FrameWriter frame, List<LogRecord> batch, bool isHeld)
-    {
-        long lastIndex = batch.Count > 0 ? batch[^1].Index : message.PreviousIndex;
-        var call = new AppendCall(this, outbox, message, lastIndex, isHeld)
-        {
-            SentAt = context.Clock.GetTimestamp(),
-            IsAll = lastIndex >= context.Log.Records.LastIndex,
-        };
-        peer.Consensus.Post(MessageType.Append, frame, call);
-    }
-
-    private void Answered(AppendCall call, ReadOnlyMemory<byte> answer)
-    {
-        var body = new BodyReader(answer);
-        long theirTerm = body.Int64();
-        bool isRefused = (HeartbeatResult)body.Byte() == HeartbeatResult.Rejected;
-        long index = body.Int64();
-        peer.Contact.Answered();
-        if (!call.Outbox.IsCatchingUp)
-        {
-            peer.Contact.RoundTrip.Measured(call.SentAt);
-        }
-
-        if (call.LastIndex > call.Message.PreviousIndex)
-        {
-            peer.Meters.Replication.Record(context.Clock.GetTimestamp() - call.SentAt);
-        }
-
-        bool isContact = call.Message.Kind == MessageKind.Contact;
-        bool isMatch = !isContact && !isRefused && theirTerm <= call.Term;
-        if (isMatch && call.IsAll)
-        {
-            NeedsNoEntries();
-        }
-
-        var outcome = isContact ? AppendOutcome.Held
-            : isRefused ? AppendOutcome.Refused
-            : call.IsHeld ? AppendOutcome.Held
-            : AppendOutcome.Matched;
-        loop.Post(new AppendAnswered(call.Term, this, new AppendAnswer(
-            NodeId, call.SentAt, theirTerm, outcome, call.Message.PreviousIndex,
-            isContact ? 0 : isRefused ? index : call.LastIndex, peer.Contact.RoundTrip.IsFar,
-            peer.ElectionTimeoutMs)));
-    }
+    private AppendMessage AppendOf(long term, Message message, List<LogRecord> batch) => new(
+        term, message.PreviousIndex, message.PreviousTerm,
+        message.Kind == MessageKind.Append ? context.Log.CommitIndex : message.PreviousIndex,
+        batch);
 
     // Whether the next part may leave.
     private bool ReportPart(long term, long sentAt, bool isLastNext) => loop.Post(new PartAnswered(
@@ -372,33 +322,5 @@ internal sealed partial class MemberLink(
 
         /// <summary>Entries of which a part has been sent; null = none.</summary>
         public OutgoingParts? Parts { get; set; }
-    }
-
-    /// <summary>An append under way.</summary>
-    private sealed class AppendCall(
-        MemberLink link, Outbox outbox, Message message, long lastIndex, bool isHeld)
-        : IAnswerReceiver
-    {
-        public Outbox Outbox => outbox;
-
-        public long Term => outbox.Term;
-
-        public Message Message => message;
-
-        /// <summary>The last entry that it carries, or the one before.</summary>
-        public long LastIndex => lastIndex;
-
-        /// <summary>Whether what the member lacks could not be sent.</summary>
-        public bool IsHeld => isHeld;
-
-        /// <summary>Whether it reached to the end of the log when it left. Under load there is
-        /// more by the time of the answer.</summary>
-        public required bool IsAll { get; init; }
-
-        public required long SentAt { get; init; }
-
-        public void Answered(ReadOnlyMemory<byte> body) => link.Answered(this, body);
-
-        public void Broke() => link.Broke(outbox);
     }
 }

@@ -369,28 +369,33 @@ internal sealed class Replicator
 
         long previous = member.NextIndex - 1;
         long term = previous == 0 ? 0 : _log.TermAt(previous);
+        long last = _log.LastIndex;
+        Message message;
         if (member.NextIndex >= _log.FirstIndex && term >= 0)
         {
-            var message = new Message(member.NodeId, MessageKind.Append, previous, term)
+            message = new(member.NodeId, MessageKind.Append, previous, term)
             {
-                LastIndex = member.IsFar ? _log.LastIndex : 0,
+                LastIndex = member.IsFar ? last : 0,
             };
-            Send(member, message, now, todo);
         }
         else if (now >= member.NoSnapshotBefore)
         {
-            Send(member, new Message(member.NodeId, MessageKind.Snapshot, 0, 0), now, todo);
+            message = new(member.NodeId, MessageKind.Snapshot, 0, 0);
         }
         else if (isDue || member.SentAt < _askedAt)
         {
             // From what the snapshot covers, so that nothing depends on the answer but that it is
             // one.
             previous = _log.FirstIndex - 1;
-            Send(
-                member,
-                new Message(member.NodeId, MessageKind.Contact, previous, _log.TermAt(previous)),
-                now, todo);
+            message = new(member.NodeId, MessageKind.Contact, previous, _log.TermAt(previous));
         }
+        else
+        {
+            return;
+        }
+
+        member.Sent(now, message.Kind, last);
+        todo.Messages.Add(message);
     }
 
     // What is new, without waiting for the answers to what is under way.
@@ -399,19 +404,14 @@ internal sealed class Replicator
         long previous = member.SentIndex;
         if (member.TakesMore && previous < _sentIndex && _log.TermAt(previous) is > 0 and var term)
         {
-            var message = new Message(member.NodeId, MessageKind.Append, previous, term)
+            long last = _log.LastIndex;
+            member.Sent(now, MessageKind.Append, last);
+            todo.Messages.Add(new Message(member.NodeId, MessageKind.Append, previous, term)
             {
-                LastIndex = _log.LastIndex,
+                LastIndex = last,
                 IsBesideOthers = true,
-            };
-            Send(member, message, now, todo);
+            });
         }
-    }
-
-    private void Send(Progress member, in Message message, long now, Instructions todo)
-    {
-        member.Sent(now, message.Kind, _log.LastIndex);
-        todo.Messages.Add(message);
     }
 
     // What a majority of the voters has on disk, this node included if it is one of them.

@@ -2,27 +2,24 @@
 // answered when its entries are on disk and the configuration in them is in use. A refused append
 // says where the logs part.
 //
-// Most of them go past the engine, which wakes a thread twice for each, to set back an election
-// timeout that has hardly begun (hazard 50). It gets whatever has no entries or does not fit the
-// log, and what EngineFollowing wants it to hear.
+// Entries go straight into the log. The engine only hears who leads which term, and not from every
+// message: it would wake a thread twice for each (EngineFollowing, hazard 50).
 // Threading: called concurrently for different connections; appends take turns with votes. Failure:
 // as PeerRequests.
-using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Leadership;
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Replication;
-using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Transport;
 
 namespace PgRaft.Consensus.Requests;
 
 /// <summary>Answers the leader.</summary>
 internal sealed class AppendRequests(
-    NodeOptions options, EngineLog log, CurrentEngine engine, EngineFollowing following,
-    VoteLockout lockout, DiskWatch disk, MemberVersions versions, MembershipKeeper keeper,
-    LeaderContact leader, PeerAdmission admission, RequestTurn turn) : IDisposable
+    NodeOptions options, EngineLog log, EngineFollowing following, VoteLockout lockout,
+    DiskWatch disk, MemberVersions versions, MembershipKeeper keeper, LeaderContact leader,
+    PeerAdmission admission, RequestTurn turn) : IDisposable
 {
     // Their count, which is 0.
     private static readonly ReadOnlyMemory<byte> NoEntries = new byte[sizeof(int)];
@@ -32,9 +29,46 @@ internal sealed class AppendRequests(
     public void Dispose() => _parts.Dispose();
 
     /// <summary>Takes an append.</summary>
-    public ValueTask AppendAsync(
-        Hello peer, BodyReader body, FrameWriter answer, CancellationToken token) =>
-        AppendAsync(peer, body, null, answer, token);
+    /// <remarks><i>Source</i>: Ongaro 2014, figure 3.1, AppendEntries, receiver.</remarks>
+    public async ValueTask AppendAsync(
+        Hello peer, AppendMessage append, FrameWriter answer, CancellationToken token)
+    {
+        if (append.Entries.Count > 0)
+        {
+            await RequireDiskAsync(token).ConfigureAwait(false);
+
+            // The entries will have to be written, and this may be the thread of all sockets.
+            await log.Records.OnWriter();
+            versions.Holds(DataVersionOf(append));
+        }
+
+        append = WithoutCovered(append);
+        bool isTaken;
+        await HearLeaderAsync(peer, append.Term, token).ConfigureAwait(false);
+        try
+        {
+            following.IsAppending = append.Entries.Count > 0;
+            isTaken = await log.FollowAsync(append).ConfigureAwait(false);
+
+            // The disk may have taken most of an election timeout.
+            await following.HearAsync(peer.NodeId, append.Term, token).ConfigureAwait(false);
+        }
+        finally
+        {
+            following.IsAppending = false;
+            turn.Leave();
+        }
+
+        long term = log.Term;
+        if (term <= append.Term)
+        {
+            leader.Seen(append.Term, peer.NodeId, append.CommitIndex);
+            await keeper.SettleAsync(token).ConfigureAwait(false);
+        }
+
+        long index = isTaken ? append.LastIndex : LastPossibleMatch(append.PreviousIndex);
+        new AppendReply(term, isTaken, index).Write(answer);
+    }
 
     /// <summary>Takes a part of an append that is too long for one message. With the last one all
     /// of the entries are appended.</summary>
@@ -58,7 +92,7 @@ internal sealed class AppendRequests(
             entries = here == part.Range.Bytes ? taken : NoEntries;
         }
 
-        await AppendAsync(peer, new BodyReader(header), entries, answer, token)
+        await AppendAsync(peer, AppendMessage.Read(header, entries), answer, token)
             .ConfigureAwait(false);
         answer.Int32(here);
         if (here == part.Range.Bytes)
@@ -67,74 +101,59 @@ internal sealed class AppendRequests(
         }
     }
 
-    /// <summary>Takes an append without entries, for a piece of a snapshot: a transfer may take
-    /// longer than an election timeout.</summary>
+    /// <summary>Takes a piece of a snapshot for a heartbeat: a transfer may take longer than an
+    /// election timeout.</summary>
     /// <returns>Whether the sender leads.</returns>
     public async ValueTask<bool> HeartbeatAsync(
-        Hello peer, long term, long previousIndex, long previousTerm, CancellationToken token)
+        Hello peer, long term, long snapshotIndex, CancellationToken token)
     {
-        var result = await TakeAsync(
-            peer, term, [], previousIndex, previousTerm, 0, token).ConfigureAwait(false);
-        if (result.Term > term)
+        await HearLeaderAsync(peer, term, token).ConfigureAwait(false);
+        turn.Leave();
+        if (log.Term > term)
         {
             return false;
         }
 
         // What a snapshot covers is committed.
-        leader.Seen(term, peer.NodeId, previousIndex);
+        leader.Seen(term, peer.NodeId, snapshotIndex);
         return true;
     }
 
-    /// <summary>Who may speak as leader, and its turn. To be followed by
-    /// <see cref="RequestTurn.Leave"/>.</summary>
+    /// <summary>Takes the turn for a node that may speak as leader, and follows it unless its term
+    /// is over. To be followed by <see cref="RequestTurn.Leave"/>.</summary>
     /// <remarks>The sign of life counts from before the request is handled: its answer is counted
     /// from when it was sent.</remarks>
     public async ValueTask HearLeaderAsync(Hello peer, long term, CancellationToken token)
     {
         admission.RefuseSecondLeader(peer.NodeId, term);
         await turn.EnterAsync(peer, MessageType.Append, token).ConfigureAwait(false);
-        if (term >= log.Term)
+        try
         {
-            lockout.LeaderHeard();
+            if (term >= log.Term)
+            {
+                lockout.LeaderHeard();
+            }
+
+            await following.HearAsync(peer.NodeId, term, token).ConfigureAwait(false);
+        }
+        catch
+        {
+            turn.Leave();
+            throw;
         }
     }
 
-    // The entries are in the rest of the body, unless they came in parts.
-    private async ValueTask AppendAsync(
-        Hello peer, BodyReader body, ReadOnlyMemory<byte>? entries, FrameWriter answer,
-        CancellationToken token)
+    // A leader does not send what a member cannot read. One that does anyway must not get it into
+    // the log, where it would be acknowledged and never applied: this throws.
+    private static int DataVersionOf(AppendMessage append)
     {
-        long term = body.Int64();
-        long previousIndex = body.Int64();
-        long previousTerm = body.Int64();
-        long commitIndex = body.Int64();
-        body = entries is { } apart ? new BodyReader(apart) : body;
-        if (body.Rest.Length > sizeof(int))
+        int newest = 0;
+        foreach (var record in append.Entries)
         {
-            await RequireDiskAsync(token).ConfigureAwait(false);
-
-            // The entries will have to be written, and this may be the thread of all sockets.
-            await log.Records.OnWriter();
+            newest = Math.Max(newest, NodeStorage.DataVersionOf(record));
         }
 
-        var records = ReceivedRecords.Read(ref body, previousIndex);
-        versions.Holds(ReceivedRecords.DataVersionOf(records));
-        SkipCovered(records, ref previousIndex, ref previousTerm);
-        var result = await TakeAsync(
-            peer, term, records, previousIndex, previousTerm, commitIndex, token)
-            .ConfigureAwait(false);
-        long lastIndex = result.Value.LastIndex;
-        if (result.Term <= term)
-        {
-            leader.Seen(term, peer.NodeId, commitIndex);
-            await keeper.SettleAsync(token).ConfigureAwait(false);
-            if (result.Value.Result == HeartbeatResult.Rejected)
-            {
-                lastIndex = LastPossibleMatch(previousIndex, lastIndex);
-            }
-        }
-
-        answer.Int64(result.Term).Byte((byte)result.Value.Result).Int64(lastIndex);
+        return newest;
     }
 
     // Who waits for a disk that hangs cannot give up, and keeps its entries and its connection; its
@@ -157,88 +176,23 @@ internal sealed class AppendRequests(
     // What a snapshot covers is committed, so whatever a leader has there is the same (Ongaro 2014
     // §3.6.3). Refused, the leader would look for the place where the logs part below it, where
     // there is nothing to compare.
-    private void SkipCovered(
-        List<LogRecord> records, ref long previousIndex, ref long previousTerm)
+    private AppendMessage WithoutCovered(AppendMessage append)
     {
         long covered = log.Records.FirstIndex - 1;
-        if (previousIndex < covered)
+        if (append.PreviousIndex >= covered)
         {
-            records.RemoveRange(0, (int)Math.Min(records.Count, covered - previousIndex));
-            previousIndex = covered;
-            previousTerm = log.TermAt(covered);
-        }
-    }
-
-    private async ValueTask<Result<ReplicationStatus>> TakeAsync(
-        Hello peer, long term, List<LogRecord> records, long previousIndex,
-        long previousTerm, long commitIndex, CancellationToken token)
-    {
-        await HearLeaderAsync(peer, term, token).ConfigureAwait(false);
-        try
-        {
-            return records.Count > 0 && following.IsFresh(term) && await FollowAsync(
-                term, records, previousIndex, previousTerm, commitIndex).ConfigureAwait(false)
-                ? Followed(term, records[^1].Index)
-                : await EngineAppendAsync(
-                    peer, term, records, previousIndex, previousTerm, commitIndex, token)
-                    .ConfigureAwait(false);
-        }
-        finally
-        {
-            turn.Leave();
-        }
-    }
-
-    private async ValueTask<bool> FollowAsync(
-        long term, List<LogRecord> records, long previousIndex, long previousTerm, long commitIndex)
-    {
-        following.IsPassed = true;
-        try
-        {
-            return await log.FollowAsync(
-                term, records, previousIndex, previousTerm, commitIndex).ConfigureAwait(false);
-        }
-        finally
-        {
-            following.IsPassed = false;
-        }
-    }
-
-    private static Result<ReplicationStatus> Followed(long term, long lastIndex) => new()
-    {
-        Term = term,
-        Value = new ReplicationStatus
-        {
-            Result = HeartbeatResult.Replicated,
-            LastIndex = lastIndex,
-        },
-    };
-
-    private async ValueTask<Result<ReplicationStatus>> EngineAppendAsync(
-        Hello peer, long term, List<LogRecord> records, long previousIndex,
-        long previousTerm, long commitIndex, CancellationToken token)
-    {
-        following.Forget();
-        long heardAt = options.Clock.GetTimestamp();
-        var result = await engine.Value.OnAppendAsync(
-            peer.NodeId, term, records, previousIndex, previousTerm, token).ConfigureAwait(false);
-        if (result.Value.Result != HeartbeatResult.Rejected)
-        {
-            following.Heard(term, heardAt);
-            log.CommitFollowing(term, Math.Min(commitIndex, previousIndex + records.Count));
-            if (records.Count > 0)
-            {
-                Invariants.LogMatching(previousIndex, previousTerm, log.TermAt(previousIndex));
-            }
+            return append;
         }
 
-        return result;
+        append.Entries.RemoveRange(
+            0, (int)Math.Min(append.Entries.Count, covered - append.PreviousIndex));
+        return append with { PreviousIndex = covered, PreviousTerm = log.TermAt(covered) };
     }
 
     // Ongaro 2014 §3.5: skip back over the whole conflicting term instead of one entry a round.
-    private long LastPossibleMatch(long previousIndex, long lastIndex)
+    private long LastPossibleMatch(long previousIndex)
     {
-        long index = Math.Min(previousIndex, lastIndex);
+        long index = Math.Min(previousIndex, log.Records.LastIndex);
         if (index == previousIndex)
         {
             long term = log.TermAt(index);

@@ -1,36 +1,49 @@
-// When the engine has last heard of its leader, past which most appends go (hazard 50).
+// Tells the engine of its leader, whose entries go past it (hazard 50).
 //
 // Why it is hard: only the engine may decide whose follower this node is, and it must not miss its
-// leader. So it gets the first append of a term, and one as often as its election timeout could
-// notice.
-// Threading: under the turn of requests (RequestTurn), but for IsPassed. Failure: none.
+// leader. So it hears of the first message of a term, and of one as often as its election timeout
+// could notice.
+// Threading: under the turn of requests (RequestTurn), but for IsAppending. Failure: as the engine.
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Node;
 
 namespace PgRaft.Consensus.Requests;
 
 /// <summary>What the engine knows of its leader.</summary>
-internal sealed class EngineFollowing(NodeOptions options)
+internal sealed class EngineFollowing(NodeOptions options, CurrentEngine engine)
 {
     private long _term;
     private long _heardAt;
-    private bool _isPassed;
+    private bool _isAppending;
 
-    /// <summary>Whether entries are being taken past the engine, which must not campaign
+    /// <summary>Whether a leader's entries are being written. The engine must not campaign
     /// meanwhile: heartbeats wait until they are on disk.</summary>
-    public bool IsPassed
+    public bool IsAppending
     {
-        get => Volatile.Read(ref _isPassed);
-        set => Volatile.Write(ref _isPassed, value);
+        get => Volatile.Read(ref _isAppending);
+        set => Volatile.Write(ref _isAppending, value);
     }
 
-    /// <summary>Whether the engine follows the leader of a term, and has heard it lately.</summary>
-    public bool IsFresh(long term) => term == _term
-        && options.Clock.GetElapsedTime(_heardAt).TotalMilliseconds
-            < EngineOptions.UnheardMs(options.ElectionTimeoutMs);
+    /// <summary>The leader of a term has sent something. Afterwards the engine follows it, and the
+    /// term is on disk; or this node has a later one.</summary>
+    public async ValueTask HearAsync(int leaderId, long term, CancellationToken token)
+    {
+        long now = options.Clock.GetTimestamp();
+        if (term == _term && options.Clock.GetElapsedTime(_heardAt, now).TotalMilliseconds
+            < EngineOptions.UnheardMs(options.ElectionTimeoutMs))
+        {
+            return;
+        }
 
-    /// <summary>The engine has accepted an append of a term that came at a time.</summary>
-    public void Heard(long term, long at) => (_term, _heardAt) = (term, at);
+        Forget();
+        var result = await engine.Value.OnHeartbeatAsync(leaderId, term, token)
+            .ConfigureAwait(false);
+        if (result.Term <= term)
+        {
+            (_term, _heardAt) = (term, now);
+        }
+    }
 
-    /// <summary>Until the engine has answered the next append it is not known to follow.</summary>
+    /// <summary>Until the engine has heard of the next message it is not known to follow.</summary>
     public void Forget() => _term = 0;
 }

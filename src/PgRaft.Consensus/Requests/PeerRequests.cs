@@ -8,6 +8,7 @@ using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Metrics;
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Recovery;
+using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Transport;
 using PgRaft.Core;
 
@@ -32,7 +33,28 @@ internal sealed class PeerRequests(
         try
         {
             admission.RejectForeignPeer(peer, request.Type);
-            await DispatchAsync(peer, request, answer, token).ConfigureAwait(false);
+            int sender = peer.NodeId;
+            var body = new BodyReader(request.Body);
+            var handling = request.Type switch
+            {
+                MessageType.Append =>
+                    appends.AppendAsync(peer, AppendMessage.Read(request.Body), answer, token),
+                MessageType.AppendPart =>
+                    appends.AppendPartAsync(peer, request.Body, answer, token),
+                MessageType.PreVote => votes.PreVoteAsync(sender, body, answer, token),
+                MessageType.Vote => votes.VoteAsync(peer, body, answer, token),
+                MessageType.SnapshotBegin => snapshots.BeginAsync(peer, body, answer, token),
+                MessageType.SnapshotChunk => snapshots.ChunkAsync(peer, body, answer, token),
+                MessageType.SnapshotEnd => snapshots.EndAsync(peer, body, answer, token),
+                MessageType.ReadIndex => clients.ReadIndexAsync(sender, answer, token),
+                MessageType.Forward => clients.ForwardAsync(sender, request.Body, answer, token),
+                MessageType.TimeoutNow => TimeoutNow(sender, body, answer),
+                MessageType.Report => Report(answer),
+                MessageType.Join => membership.JoinAsync(peer, body, answer, token),
+                MessageType.Removed => membership.RemovedAsync(peer, body, answer, token),
+                _ => throw new InvalidDataException($"Unknown message type {(byte)request.Type}."),
+            };
+            await handling.ConfigureAwait(false);
         }
         catch (Exception e) when (e is InvariantViolatedException
             or PgraftException { Code: StatusCode.IoError or StatusCode.DiskFull })
@@ -51,30 +73,6 @@ internal sealed class PeerRequests(
 
     /// <inheritdoc/>
     public void Dispose() => appends.Dispose();
-
-    private ValueTask DispatchAsync(
-        Hello peer, Frame request, FrameWriter answer, CancellationToken token)
-    {
-        int sender = peer.NodeId;
-        var body = new BodyReader(request.Body);
-        return request.Type switch
-        {
-            MessageType.Append => appends.AppendAsync(peer, body, answer, token),
-            MessageType.AppendPart => appends.AppendPartAsync(peer, request.Body, answer, token),
-            MessageType.PreVote => votes.PreVoteAsync(sender, body, answer, token),
-            MessageType.Vote => votes.VoteAsync(peer, body, answer, token),
-            MessageType.SnapshotBegin => snapshots.BeginAsync(peer, body, answer, token),
-            MessageType.SnapshotChunk => snapshots.ChunkAsync(peer, body, answer, token),
-            MessageType.SnapshotEnd => snapshots.EndAsync(peer, body, answer, token),
-            MessageType.ReadIndex => clients.ReadIndexAsync(sender, answer, token),
-            MessageType.Forward => clients.ForwardAsync(sender, request.Body, answer, token),
-            MessageType.TimeoutNow => TimeoutNow(sender, body, answer),
-            MessageType.Report => Report(answer),
-            MessageType.Join => membership.JoinAsync(peer, body, answer, token),
-            MessageType.Removed => membership.RemovedAsync(peer, body, answer, token),
-            _ => throw new InvalidDataException($"Unknown message type {(byte)request.Type}."),
-        };
-    }
 
     // Answered before the election begins: the leader wants to know only whether to wait for it.
     private ValueTask TimeoutNow(int sender, BodyReader body, FrameWriter answer)

@@ -26,7 +26,7 @@ internal sealed class SnapshotRequests(
         long index = body.Int64();
         long snapshotTerm = body.Int64();
         long length = body.Int64();
-        bool accepted = await appends.HeartbeatAsync(peer, term, index, snapshotTerm, token)
+        bool accepted = await appends.HeartbeatAsync(peer, term, index, token)
             .ConfigureAwait(false);
         var status = SnapshotAnswer.Refused;
         if (accepted)
@@ -54,7 +54,7 @@ internal sealed class SnapshotRequests(
         long term = body.Int64();
         long index = body.Int64();
         long offset = body.Int64();
-        bool accepted = await appends.HeartbeatAsync(peer, term, index, -1, token)
+        bool accepted = await appends.HeartbeatAsync(peer, term, index, token)
             .ConfigureAwait(false);
         if (accepted)
         {

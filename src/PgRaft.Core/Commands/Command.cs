@@ -63,6 +63,13 @@ public readonly ref struct Command
     /// <returns>0 when there are no bytes.</returns>
     public static int VersionOf(ReadOnlySpan<byte> bytes) => bytes.IsEmpty ? 0 : bytes[0];
 
+    /// <summary>What an encoded command says that it does, whether or not it is well-formed.
+    /// </summary>
+    /// <param name="bytes">The payload of a log entry.</param>
+    /// <returns>Null when there are too few bytes to say.</returns>
+    public static CommandType? TypeOf(ReadOnlySpan<byte> bytes) =>
+        bytes.Length < FirstHeaderBytes ? null : (CommandType)bytes[1];
+
     /// <summary>Decodes one command that fills <paramref name="bytes"/> exactly.</summary>
     /// <param name="bytes">The payload of a log entry.</param>
     /// <param name="command">The command, or default unless the result is

@@ -1,5 +1,5 @@
-// Where committed entries are applied: a few small ones by the thread that learns of the commit,
-// which may be the log's writer, everything else by the applier's own.
+// Where committed entries are applied: a batch of small ones by the thread that learns of the
+// commit, which may be the log's writer, everything else by the applier's own.
 // Threading: one test. Failure: assertions.
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
@@ -14,12 +14,12 @@ public sealed class ApplierTests
     private static readonly byte[] SmallPut = CommandEncoder.KvPut("key"u8, "value"u8);
 
     [Fact]
-    public Task
-        A_few_small_entries_are_applied_by_who_commits() => CommitAsync(true, SmallPut, SmallPut);
+    public Task A_batch_of_small_entries_is_applied_by_who_commits() =>
+        CommitAsync(true, [.. Enumerable.Repeat(SmallPut, 256)]);
 
     [Fact]
     public Task Many_entries_are_applied_elsewhere() =>
-        CommitAsync(false, [.. Enumerable.Repeat(SmallPut, 5)]);
+        CommitAsync(false, [.. Enumerable.Repeat(SmallPut, 257)]);
 
     [Fact]
     public Task A_large_value_is_applied_elsewhere() =>

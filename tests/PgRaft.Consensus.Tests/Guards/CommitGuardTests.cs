@@ -17,7 +17,7 @@ public sealed class CommitGuardTests
         await using var fixture = new LogFixture();
         await fixture.Log.ObserveTermAsync(1);
         fixture.Gate.Close();
-        Propose(fixture, 1);
+        await ProposeAsync(fixture, 1);
         await fixture.Gate.SyncWaits.WaitAsync(TestCluster.Limit);
 
         Commit(fixture, 1, 1);
@@ -39,9 +39,9 @@ public sealed class CommitGuardTests
     {
         await using var fixture = new LogFixture();
         await fixture.Log.ObserveTermAsync(1);
-        Propose(fixture, 1);
+        await ProposeAsync(fixture, 1);
         await fixture.Log.ObserveTermAsync(2);
-        Propose(fixture, 2);
+        await ProposeAsync(fixture, 2);
         await fixture.Log.Records.WaitDurableAsync(2);
 
         Commit(fixture, term, 1);
@@ -107,7 +107,7 @@ public sealed class CommitGuardTests
         await writing;
 
         // What waits for the log has it before or after this; the term is another in any case.
-        Propose(fixture, 2);
+        await ProposeAsync(fixture, 2);
         await fixture.Log.Records.WaitDurableAsync(2);
         Assert.Equal(0, fixture.Log.CommitIndex);
     }
@@ -118,7 +118,7 @@ public sealed class CommitGuardTests
         await using var fixture = await WithOneEntryAsync();
         fixture.Log.Gathers = () => true;
 
-        Propose(fixture, 1);
+        await ProposeAsync(fixture, 1);
 
         await Storage.LogFixture.NotWrittenAfterAsync(fixture.Log.Records, 1);
     }
@@ -127,13 +127,13 @@ public sealed class CommitGuardTests
     {
         var fixture = new LogFixture();
         await fixture.Log.ObserveTermAsync(1);
-        Propose(fixture, 1);
+        await ProposeAsync(fixture, 1);
         await fixture.Log.Records.WaitDurableAsync(1);
         return fixture;
     }
 
-    private static void Propose(LogFixture fixture, long term) =>
-        Assert.NotNull(fixture.Log.Propose(term, CommandEncoder.KvPut("k"u8, "v"u8)));
+    private static async Task ProposeAsync(LogFixture fixture, long term) =>
+        Assert.NotNull(await fixture.ProposeAsync(term, CommandEncoder.KvPut("k"u8, "v"u8)));
 
     private static void Commit(LogFixture fixture, long term, long index) =>
         fixture.Log.Commit(term, fixture.Configurations.Latest.Configuration, index);

@@ -37,7 +37,7 @@ public sealed class DurabilityGuardTests
         await fixture.LeadAsync(1);
         await fixture.Log.WaitCommittedAsync(1, TestCluster.Limit);
         fixture.Gate.Close();
-        var pending = fixture.Log.Propose(1, CommandEncoder.KvPut("k"u8, "v"u8))!;
+        var pending = (await fixture.ProposeAsync(1, CommandEncoder.KvPut("k"u8, "v"u8)))!;
         fixture.Loop.Post(new EntriesAppended());
         await fixture.Gate.SyncWaits.WaitAsync(TestCluster.Limit);
         fixture.Log.Commit(1, fixture.Configurations.Latest.Configuration, 2);
@@ -78,7 +78,7 @@ public sealed class DurabilityGuardTests
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
         await fixture.ReceiveAsync(LogFixture.Record(1, 1), LogFixture.Record(2, 1));
-        fixture.Log.CommitFollowing(1, 2);
+        await fixture.CommitAsync(2);
         fixture.Log.ObserveTerm(2);
         await Assert.ThrowsAsync<InvariantViolatedException>(
             async () => await fixture.ReceiveAsync(LogFixture.Record(2, 2)));
@@ -90,7 +90,7 @@ public sealed class DurabilityGuardTests
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(3);
-        Assert.NotNull(fixture.Log.Propose(3, "x"u8));
+        Assert.NotNull(await fixture.ProposeAsync(3, "x"u8));
         await Assert.ThrowsAsync<InvariantViolatedException>(
             async () => await fixture.ReceiveAsync(LogFixture.Record(1, 2)));
         Assert.Equal(3, fixture.Log.TermAt(1));
@@ -116,11 +116,11 @@ public sealed class DurabilityGuardTests
         fixture.Log.ObserveTerm(1);
 
         // More than the caller's thread would apply at once.
-        await fixture.ReceiveAsync(LogFixture.Records(1, 8));
-        fixture.Applier.CommitAdvanced(8);
+        await fixture.ReceiveAsync(LogFixture.Records(1, 300));
+        fixture.Applier.CommitAdvanced(300);
         fixture.Applier.CommitAdvanced(1);
-        await fixture.Applier.WaitAppliedAsync(8, TestCluster.Limit);
-        Assert.Equal(8, fixture.Machine.AppliedIndex);
+        await fixture.Applier.WaitAppliedAsync(300, TestCluster.Limit);
+        Assert.Equal(300, fixture.Machine.AppliedIndex);
     }
 
     [Fact]
@@ -128,7 +128,7 @@ public sealed class DurabilityGuardTests
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(5);
-        Assert.Null(fixture.Log.Propose(4, "x"u8));
+        Assert.Null(await fixture.ProposeAsync(4, "x"u8));
         var entry = new EmptyLogEntry { Term = 4 };
         await Assert.ThrowsAsync<NotLeaderException>(
             async () => await fixture.Engine.AppendAsync(entry, TestCluster.Limit));
@@ -151,11 +151,11 @@ public sealed class DurabilityGuardTests
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
-        var pending = fixture.Log.Propose(1, CommandEncoder.KvPut("k"u8, "mine"u8))!;
+        var pending = (await fixture.ProposeAsync(1, CommandEncoder.KvPut("k"u8, "mine"u8)))!;
         fixture.Log.ObserveTerm(2);
         await fixture.ReceiveAsync(new LogRecord(
             1, 2, EntryKind.Command, CommandEncoder.KvPut("k"u8, "theirs"u8)));
-        fixture.Log.CommitFollowing(2, 1);
+        await fixture.CommitAsync(1);
         var error = await Assert.ThrowsAsync<PgraftException>(
             () => pending.Outcome.WaitAsync(TestCluster.Limit));
         Assert.Equal(StatusCode.NotDone, error.Code);

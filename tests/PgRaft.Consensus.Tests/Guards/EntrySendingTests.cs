@@ -165,6 +165,29 @@ public sealed class EntrySendingTests
         Assert.Equal(0, member.In(2).AcknowledgedAt);
     }
 
+    [Theory]
+    [InlineData(2, 4, HeartbeatResult.Replicated, 4)]
+    [InlineData(2, 5, HeartbeatResult.Rejected, 4)]
+    [InlineData(1, 4, HeartbeatResult.Rejected, 0)]
+    public async Task The_engine_is_told_what_the_replicator_knows_of_a_member(
+        long term, long previousIndex, HeartbeatResult result, long lastIndex)
+    {
+        await using var fixture = await FilledAsync(3);
+        await using var fake = await FakePeer.StartAsync((request, answer, _) =>
+        {
+            FakePeer.Take(request, answer);
+            return ValueTask.CompletedTask;
+        });
+        using var member = fixture.NewMember(fake);
+        await fixture.LeadAsync(2, member.Link);
+        await TestCluster.UntilAsync(() => member.Link.ProgressIn(2).MatchIndex == 4);
+
+        var answer = await member.AppendEntriesAsync<EngineEntry, EngineEntry[]>(
+            term, [], previousIndex, 2, 0, TestCluster.Limit);
+
+        Assert.Equal((result, lastIndex), (answer.Value.Result, answer.Value.LastIndex));
+    }
+
     // Entries of term 1.
     private static async Task<LogFixture> FilledAsync(int entries)
     {

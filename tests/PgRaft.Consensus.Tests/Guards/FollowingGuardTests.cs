@@ -1,9 +1,10 @@
-// Hazard 50: appends past the engine, which take nothing that it would not have let through.
+// What a follower takes from its leader, and what the engine hears of that (hazard 50).
 // Threading: one node a test. Failure: errors reach the test.
 using System.Runtime.CompilerServices;
 using DotNext.Diagnostics;
 using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Engine;
+using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Tests.Storage;
@@ -25,9 +26,10 @@ public sealed class FollowingGuardTests
 
         await leader.AppendAsync(1, 1, 1, LogFixture.Record(2, 1));
         Assert.Equal(2, cluster[1].Node.Status.LastIndex);
+        await leader.AppendAsync(1, 2, 1);
         Assert.Equal(heard, LastUpdated(cluster[1].Node.Engine));
 
-        await leader.AppendAsync(1, 2, 1);
+        await leader.AppendAsync(2, 2, 1);
         Assert.NotEqual(heard, LastUpdated(cluster[1].Node.Engine));
     }
 
@@ -79,13 +81,7 @@ public sealed class FollowingGuardTests
         long term = node.Node.Log.Term + 1;
         long last = node.Node.Status.LastIndex;
         await leader.AppendAsync(term, last, 0, LogFixture.Record(++last, term));
-        for (int i = 0; i < 20; i++)
-        {
-            await leader.AppendAsync(term, last, term, LogFixture.Record(++last, term));
-        }
 
-        // A heartbeat, so that the engine need not hear of what follows at once.
-        await leader.AppendAsync(term, last, term);
         using var release = new ManualResetEventSlim();
         disk.HoldSyncs = release;
         var waiting = leader.AppendAsync(term, last, term, LogFixture.Record(last + 1, term));
@@ -97,6 +93,32 @@ public sealed class FollowingGuardTests
         release.Set();
         await waiting;
         Assert.Equal(term, node.Node.Log.Term);
+    }
+
+    // Or its election timeout would be nearly over when the leader gets the answer.
+    [Fact]
+    public async Task The_engine_hears_its_leader_again_after_a_slow_write()
+    {
+        await using var cluster = new TestCluster { ElectionTimeout = 5000 };
+        var disk = new SimulatedDisk { HoldSyncsOf = ".log" };
+        var node = cluster.Add(cluster.Prepare(1, disk, TimeProvider.System, founding: true));
+        cluster.Found([node.Address, node.Address with { NodeId = 2, Port = 1 }]);
+        await node.StartAsync(TestCluster.Limit);
+        await using var leader = node.CallAs(2);
+        long term = node.Node.Log.Term + 1;
+        long last = node.Node.Status.LastIndex;
+        using var release = new ManualResetEventSlim();
+        disk.HoldSyncs = release;
+        var waiting = leader.AppendAsync(term, last, 0, LogFixture.Record(last + 1, term));
+        await cluster.UntilAsync(
+            () => node.Node.Log.Records.BusyMs > 2 * EngineOptions.UnheardMs(5000),
+            "the write to take its time");
+        var heard = LastUpdated(node.Node.Engine);
+
+        release.Set();
+        await waiting;
+
+        Assert.NotEqual(heard, LastUpdated(node.Node.Engine));
     }
 
     [Fact]
@@ -113,6 +135,7 @@ public sealed class FollowingGuardTests
     [Theory]
     [InlineData(1, 2)]
     [InlineData(2, 1)]
+    [InlineData(2, -1)]
     public async Task Nothing_is_taken_that_does_not_follow_what_is_there(
         long previousIndex, long previousTerm)
     {
@@ -187,7 +210,8 @@ public sealed class FollowingGuardTests
 
     private static Task<bool> FollowAsync(
         LogFixture fixture, long term, long previousIndex, long previousTerm, LogRecord record) =>
-        fixture.Log.FollowAsync(term, [record], previousIndex, previousTerm, 100).AsTask();
+        fixture.Log.FollowAsync(new AppendMessage(term, previousIndex, previousTerm, 100, [record]))
+            .AsTask();
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "lastUpdated")]
     private static extern ref Timestamp LastUpdated(RaftCluster<Member> engine);

@@ -12,15 +12,15 @@ public sealed class GatheringGuardTests
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(1);
-        Propose(fixture);
+        await ProposeAsync(fixture);
         await fixture.Log.Records.WaitDurableAsync(1);
         fixture.Log.Gathers = () => true;
 
-        Propose(fixture);
+        await ProposeAsync(fixture);
 
         await Storage.LogFixture.NotWrittenAfterAsync(fixture.Log.Records, 1);
     }
 
-    private static void Propose(LogFixture fixture) =>
-        Assert.NotNull(fixture.Log.Propose(1, CommandEncoder.KvPut("k"u8, "v"u8)));
+    private static async Task ProposeAsync(LogFixture fixture) =>
+        Assert.NotNull(await fixture.ProposeAsync(1, CommandEncoder.KvPut("k"u8, "v"u8)));
 }

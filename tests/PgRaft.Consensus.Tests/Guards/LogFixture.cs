@@ -1,7 +1,6 @@
 // An EngineLog over real files, with a gate in front of every sync.
 // Threading: one test. Failure: errors reach the test.
 using System.Collections.Concurrent;
-using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Microsoft.Extensions.Logging.Abstractions;
 using PgRaft.Consensus.Apply;
@@ -140,10 +139,23 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
         return writing;
     }
 
-    /// <summary>Appends as a follower does.</summary>
-    public ValueTask ReceiveAsync(params LogRecord[] records) =>
-        ((IAuditTrail<IRaftLogEntry>)Log).AppendAsync(
-            new ReceivedEntries(records), records[0].Index, skipCommitted: true);
+    /// <summary>Appends a command as the leader of a term does; null when it is over or closed.
+    /// </summary>
+    public ValueTask<PendingProposal?> ProposeAsync(long term, ReadOnlySpan<byte> command) =>
+        Log.ProposeWhenFreeAsync(term, command.ToArray(), TestCluster.Limit);
+
+    /// <summary>Appends as a follower in the present term does.</summary>
+    public async ValueTask ReceiveAsync(params LogRecord[] records)
+    {
+        long previous = records[0].Index - 1;
+        Assert.True(await Log.FollowAsync(
+            new AppendMessage(Log.Term, previous, Log.TermAt(previous), 0, [.. records])));
+        Log.Answered();
+    }
+
+    /// <summary>Commits as a follower in the present term does.</summary>
+    public async ValueTask CommitAsync(long index) => Assert.True(await Log.FollowAsync(
+        new AppendMessage(Log.Term, index, Log.TermAt(index), index, [])));
 
     /// <summary>Installs a snapshot of so many entries of term 1 in a log without entries, which
     /// then begins after it.</summary>

@@ -88,7 +88,7 @@ public sealed class LogRetentionTests
         Assert.Equal(Entries + 1, fixture.Log.Retention.First);
 
         // Under load there is always more by the time of the answer.
-        Assert.NotNull(fixture.Log.Propose(2, "x"u8));
+        Assert.NotNull(await fixture.ProposeAsync(2, "x"u8));
         appended.SetResult();
         await TestCluster.UntilAsync(() => member.In(2).MatchIndex == Entries + 1);
         await TestCluster.UntilAsync(() => fixture.Log.Retention.First == long.MaxValue);

@@ -40,7 +40,7 @@ public sealed class ReplacedLinkTests
         await before.DisposeAsync();
         answers.SetResult();
         await TestCluster.UntilAsync(() => after.In(1).MatchIndex == 1);
-        Assert.NotNull(fixture.Log.Propose(1, CommandEncoder.KvPut("k"u8, "v"u8)));
+        Assert.NotNull(await fixture.ProposeAsync(1, CommandEncoder.KvPut("k"u8, "v"u8)));
         fixture.Loop.Post(new EntriesAppended());
         await TestCluster.UntilAsync(() => after.In(1).MatchIndex == 2);
 

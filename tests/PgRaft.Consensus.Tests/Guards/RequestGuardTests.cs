@@ -342,6 +342,9 @@ public sealed class RequestGuardTests
             leader, 2, previous, previous == 0 ? 0 : 1, commitIndex: 3,
             [.. Enumerable.Repeat(LogFixture.Record(covered, 1), records)]);
         Assert.NotEqual(HeartbeatResult.Rejected, status);
+
+        // Entries are answered before they are committed, and that before the next request.
+        await AppendAsync(leader, 2, 0, 0);
         Assert.Equal(covered, cluster[1].Node.Log.CommitIndex);
     }
 

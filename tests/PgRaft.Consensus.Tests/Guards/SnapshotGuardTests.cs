@@ -36,11 +36,11 @@ public sealed class SnapshotGuardTests
         fixture.Log.ObserveTerm(1);
         fixture.SnapshotGate.Close();
         await fixture.ReceiveAsync(LogFixture.Records(1, 5));
-        fixture.Log.CommitFollowing(1, 5);
+        await fixture.CommitAsync(5);
         await fixture.SnapshotGate.SyncWaits.WaitAsync(TestCluster.Limit);
 
         await fixture.ReceiveAsync(LogFixture.Records(6, 20));
-        fixture.Log.CommitFollowing(1, 20);
+        await fixture.CommitAsync(20);
         using var soon = new CancellationTokenSource(TimeSpan.FromSeconds(5));
         await fixture.Applier.WaitAppliedAsync(20, soon.Token);
 

@@ -223,13 +223,13 @@ public sealed class StallGuardTests
         fixture.Log.ObserveTerm(1);
         var writing = await fixture.WriteTermAsync(2);
 
-        bool wasProposed = await Task
-            .Run(() => fixture.Log.TryPropose(1, "x"u8, out _), TestCluster.Limit)
+        var pending = await Task
+            .Run(() => fixture.Log.TryPropose(1, "x"u8), TestCluster.Limit)
             .WaitAsync(TimeSpan.FromSeconds(5), TestCluster.Limit);
-        Assert.False(wasProposed);
+        Assert.Null(pending);
         using var impatient = new CancellationTokenSource();
-        var first = fixture.Log.ProposeLateAsync(1, new byte[1], TestCluster.Limit).AsTask();
-        var second = fixture.Log.ProposeLateAsync(1, new byte[1], impatient.Token).AsTask();
+        var first = fixture.Log.ProposeWhenFreeAsync(1, new byte[1], TestCluster.Limit).AsTask();
+        var second = fixture.Log.ProposeWhenFreeAsync(1, new byte[1], impatient.Token).AsTask();
         await impatient.CancelAsync();
         var error = await Assert.ThrowsAsync<PgraftException>(() => second);
         Assert.Equal(StatusCode.NotDone, error.Code);

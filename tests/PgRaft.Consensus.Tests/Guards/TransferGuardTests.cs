@@ -194,20 +194,20 @@ public sealed class TransferGuardTests
     {
         await using var fixture = new LogFixture();
         fixture.Log.ObserveTerm(3);
-        Assert.NotNull(fixture.Log.Propose(3, [1]));
+        Assert.NotNull(await fixture.ProposeAsync(3, [1]));
         fixture.Log.CloseTerm(3, closed: true);
-        Assert.Null(fixture.Log.Propose(3, [2]));
+        Assert.Null(await fixture.ProposeAsync(3, [2]));
         await Assert.ThrowsAsync<NotLeaderException>(
             async () => await fixture.Engine.AppendAsync(
                 new EmptyLogEntry { Term = 3 }, TestCluster.Limit));
         Assert.Equal(1, fixture.Log.Records.LastIndex);
         fixture.Log.CloseTerm(3, closed: false);
-        Assert.NotNull(fixture.Log.Propose(3, [3]));
+        Assert.NotNull(await fixture.ProposeAsync(3, [3]));
 
         // Of the next term, which this node leads as well.
         fixture.Log.CloseTerm(3, closed: true);
         fixture.Log.ObserveTerm(4);
-        Assert.NotNull(fixture.Log.Propose(4, [4]));
+        Assert.NotNull(await fixture.ProposeAsync(4, [4]));
     }
 
     [Fact]

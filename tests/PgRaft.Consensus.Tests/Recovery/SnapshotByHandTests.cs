@@ -221,7 +221,7 @@ public sealed class SnapshotByHandTests
 
         fixture.Log.ObserveTerm(1);
         await fixture.ReceiveAsync([.. records]);
-        fixture.Log.CommitFollowing(1, last);
+        await fixture.CommitAsync(last);
         await fixture.Applier.WaitAppliedAsync(last, TestCluster.Limit);
     }
 }
