@@ -28,7 +28,16 @@ internal sealed partial class EngineLog
     {
         var (term, previousIndex, previousTerm, commitIndex, entries) = append;
         bool isNewConfiguration = false;
-        lock (_gate)
+        long committed;
+
+        // A new term is being written, and a heartbeat comes on the thread of all sockets.
+        if (!_gate.TryEnter(MaxWait))
+        {
+            await DedicatedThread.SwitchTo();
+            _gate.Enter();
+        }
+
+        try
         {
             if (_terms.Term != term || previousTerm < 0 || TermAt(previousIndex) != previousTerm)
             {
@@ -51,11 +60,17 @@ internal sealed partial class EngineLog
                 _wantedCommitIndex = Math.Max(
                     _wantedCommitIndex, Math.Min(commitIndex, append.LastIndex));
             }
+
+            committed = entries.Count == 0 ? MoveCommit() : 0;
+        }
+        finally
+        {
+            _gate.Exit();
         }
 
         if (entries.Count == 0)
         {
-            AdvanceCommit();
+            AnnounceCommit(committed);
             return true;
         }
 

@@ -47,7 +47,7 @@ internal sealed class AppendRequests(
         await HearLeaderAsync(peer, append.Term, token).ConfigureAwait(false);
         try
         {
-            following.IsAppending = append.Entries.Count > 0;
+            following.IsAppending = append.Entries.Count > 0 && append.Term == log.Term;
             isTaken = await log.FollowAsync(append).ConfigureAwait(false);
 
             // The disk may have taken most of an election timeout.

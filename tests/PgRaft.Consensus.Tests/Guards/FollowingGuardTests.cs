@@ -208,6 +208,23 @@ public sealed class FollowingGuardTests
         await fixture.Log.WaitCommittedAsync(1, TestCluster.Limit);
     }
 
+    [Fact]
+    public async Task A_heartbeat_does_not_keep_its_thread_while_a_term_is_being_written()
+    {
+        await using var fixture = new LogFixture();
+        fixture.Log.ObserveTerm(1);
+        var writing = await fixture.WriteTermAsync(2);
+        var append = new AppendMessage(1, 0, 0, 0, []);
+
+        var heartbeat = await Task.Run(() => fixture.Log.FollowAsync(append), TestCluster.Limit)
+            .WaitAsync(TimeSpan.FromSeconds(5), TestCluster.Limit);
+
+        Assert.False(heartbeat.IsCompleted);
+        fixture.TermGate.Open();
+        await writing;
+        Assert.False(await heartbeat);
+    }
+
     private static Task<bool> FollowAsync(
         LogFixture fixture, long term, long previousIndex, long previousTerm, LogRecord record) =>
         fixture.Log.FollowAsync(new AppendMessage(term, previousIndex, previousTerm, 100, [record]))
