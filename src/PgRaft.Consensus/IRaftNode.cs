@@ -109,7 +109,7 @@ public interface IRaftNode : IAsyncDisposable
     /// Leader only: catches the node up, then makes it a voter; returns when the new
     /// configuration is committed.
     /// </summary>
-    /// <param name="member">Who it is and where.</param>
+    /// <param name="member">The node's id and address.</param>
     /// <param name="progress">Told whenever the node has more than before; called on core threads,
     /// must not block. Null = none asks.</param>
     /// <param name="token">Ends the attempt; what was not committed by then is undone, unless the
@@ -130,7 +130,7 @@ public interface IRaftNode : IAsyncDisposable
     /// <summary>
     /// Leader only: removes a voter; returns when the new configuration is committed, and the
     /// removed node has been told if it can be reached.
-    /// Refused with <see cref="StatusCode.WrongState"/> when most of those who would remain do not
+    /// Refused with <see cref="StatusCode.WrongState"/> when most of the remaining members do not
     /// answer, or lack what is committed. Removing the leader itself is refused with
     /// <see cref="StatusCode.WrongState"/>: call <see cref="YieldLeadershipAsync"/> first and ask
     /// the new leader.
@@ -154,11 +154,11 @@ public interface IRaftNode : IAsyncDisposable
     /// <param name="token">Ends the waiting, and the transfer while it can still be called off.
     /// </param>
     /// <exception cref="PgraftException"><see cref="StatusCode.BadArgument"/> when the target is
-    /// not a member; <see cref="StatusCode.WrongState"/> when it does not answer, nobody is there,
-    /// or a transfer or membership change is in progress; <see cref="StatusCode.NotDone"/> when it
-    /// did not catch up or take over in time, or another leads;
-    /// <see cref="StatusCode.OutcomeUnknown"/> when the waiting ended after it was asked.
-    /// </exception>
+    /// not a member; <see cref="StatusCode.WrongState"/> when it does not answer, no member is
+    /// available, or a transfer or membership change is in progress;
+    /// <see cref="StatusCode.NotDone"/> when it did not catch up or take over in time, or another
+    /// leads; <see cref="StatusCode.OutcomeUnknown"/> when the waiting ended after it was
+    /// asked.</exception>
     Task TransferLeadershipAsync(int targetId, CancellationToken token);
 
     /// <summary>

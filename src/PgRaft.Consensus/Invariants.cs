@@ -16,7 +16,7 @@ internal static class Invariants
     /// <summary>Election safety: at most one leader is elected in a term.</summary>
     /// <param name="nodeId">The node that has won <paramref name="term"/>.</param>
     /// <param name="term">The term.</param>
-    /// <param name="knownLeader">Whom this node knows to lead it; 0 = none.</param>
+    /// <param name="knownLeader">Its leader, as known to this node; 0 = none.</param>
     /// <remarks><i>Source</i>: Ongaro 2014 §3.4, figure 3.2.</remarks>
     public static void ElectionSafety(int nodeId, long term, int knownLeader)
     {

@@ -4,7 +4,7 @@ using PgRaft.Core;
 
 namespace PgRaft.Consensus;
 
-/// <summary>Who a member is and where peers reach it.</summary>
+/// <summary>A member's id and where peers reach it.</summary>
 /// <param name="NodeId">1..65535, unique in a cluster.</param>
 /// <param name="Host">Host name or IP address.</param>
 /// <param name="Port">TCP port, 1..65535.</param>
@@ -147,7 +147,7 @@ public sealed record FollowerProgress(
     public MemberAddress? Address { get; init; }
 }
 
-/// <summary>How far a node that is to be added has come.</summary>
+/// <summary>How far a joining node has come.</summary>
 /// <param name="Stage">What it is waited for.</param>
 /// <param name="MatchIndex">Highest index known durable there; 0 = none.</param>
 /// <param name="LastIndex">Last index of the leader's log.</param>
@@ -165,7 +165,7 @@ public enum JoinStage
     /// <summary>The node takes entries.</summary>
     CatchingUp,
 
-    /// <summary>The new configuration is to be committed.</summary>
+    /// <summary>The new configuration is being committed.</summary>
     Committing,
 }
 

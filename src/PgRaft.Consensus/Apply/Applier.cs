@@ -45,7 +45,7 @@ internal sealed partial class Applier : IAsyncDisposable
     private long _commitIndex;
     private long _appliedIndex;
 
-    // Of the batch that is being applied, which nobody sees before it ends.
+    // Of the batch that is being applied, which no reader sees before it ends.
     private long _lastIndex;
     private long _lastTerm;
     private Task _loop = Task.CompletedTask;
@@ -69,8 +69,8 @@ internal sealed partial class Applier : IAsyncDisposable
     /// <summary>Raised after entries were applied; must not block.</summary>
     public event Action? Applied;
 
-    /// <summary>Told up to where entries were applied and those who proposed them answered; must
-    /// not block.</summary>
+    /// <summary>Told up to where entries were applied and their proposers answered; must not
+    /// block.</summary>
     public Action<long>? Answered { get; set; }
 
     /// <summary>
@@ -324,7 +324,7 @@ internal sealed partial class Applier : IAsyncDisposable
         || (record.Payload.Length <= QuickBytes
             && Command.TypeOf(record.Payload.Span) != CommandType.KvCompact);
 
-    // With _turn held. What was applied shows everywhere before anybody is told of it.
+    // With _turn held. What was applied shows everywhere before any waiter is told of it.
     private void ApplyBatch()
     {
         long began = Stopwatch.GetTimestamp();

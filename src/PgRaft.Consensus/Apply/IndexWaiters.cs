@@ -46,7 +46,7 @@ internal sealed class IndexWaiters
         }
     }
 
-    /// <summary>Wakes everybody who waits for <paramref name="index"/> or less.</summary>
+    /// <summary>Wakes every waiter for <paramref name="index"/> or less.</summary>
     public void Reached(long index)
     {
         lock (_gate)

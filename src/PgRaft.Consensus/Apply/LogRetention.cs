@@ -10,7 +10,7 @@ internal sealed class LogRetention
     private readonly Lock _gate = new();
     private readonly List<Hold> _holds = [];
 
-    /// <summary>First index that somebody waits for; <see cref="long.MaxValue"/> = none.
+    /// <summary>First index that a caller waits for; <see cref="long.MaxValue"/> = none.
     /// </summary>
     public long First
     {

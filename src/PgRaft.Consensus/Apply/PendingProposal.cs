@@ -58,7 +58,7 @@ internal sealed class PendingProposal(long index, long term)
     private void GiveUp() => Fail(_source, Unknown(
         $"It was sent as log index {index} of term {term}, but was not committed in time."));
 
-    // Who proposed it may have gone, its time over or cancelled: then nobody looks at this, and the
+    // The proposer may have timed out or been cancelled: then the failure is unobserved, and the
     // runtime would report it.
     private static void Fail(TaskCompletionSource<Proposal> source, PgraftException failure)
     {

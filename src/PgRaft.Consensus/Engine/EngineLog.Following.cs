@@ -13,7 +13,7 @@ namespace PgRaft.Consensus.Engine;
 
 internal sealed partial class EngineLog
 {
-    // The leader, and its client, wait for the answer, and nobody for what else becomes of it.
+    // The leader, and its client, wait for the answer, not for the message's other effects.
     private bool _isAnswering;
 
     /// <summary>
@@ -85,8 +85,8 @@ internal sealed partial class EngineLog
         return true;
     }
 
-    /// <summary>The answer to <see cref="FollowAsync"/> has left, or there is none. Whoever calls
-    /// this tells those who watch, as <see cref="Changed"/> does otherwise.</summary>
+    /// <summary>The answer to <see cref="FollowAsync"/> has left, or there is none. The calling
+    /// thread notifies the watchers, as <see cref="Changed"/> does otherwise.</summary>
     public void Answered()
     {
         if (!Volatile.Read(ref _isAnswering))

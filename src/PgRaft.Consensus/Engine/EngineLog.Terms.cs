@@ -1,4 +1,4 @@
-// Term and vote, as the engine keeps them: on disk before anybody is answered.
+// Term and vote, as the engine keeps them: on disk before any request is answered.
 //
 // Threading: any thread; _gate orders the changes, and is held over the sync, for which the
 // engine's thread is left: it is one of the pool, or the one that serves all sockets.

@@ -11,7 +11,7 @@
 //
 // Threading: any thread; _gate orders appends, commits and installations. It is held for memory
 // work, and for the sync of the term file, which is rare. Failure: a storage error is final and
-// ends the node, as a broken invariant does: Failed is raised, whoever the caller is.
+// ends the node, as a broken invariant does: Failed is raised, regardless of the caller.
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.StateMachine;
@@ -85,7 +85,7 @@ internal sealed partial class EngineLog
     /// <summary>Current term.</summary>
     public long Term => _terms.Term;
 
-    /// <summary>Whom this node voted for in <see cref="Term"/>; 0 = none.</summary>
+    /// <summary>The candidate this node voted for in <see cref="Term"/>; 0 = none.</summary>
     public int VotedFor => _terms.VotedFor;
 
     /// <summary>What the log is to keep although a snapshot covers it.</summary>
@@ -187,7 +187,7 @@ internal sealed partial class EngineLog
         await InstallAsync(snapshot).ConfigureAwait(false);
     }
 
-    // A leader's replicator commits, and for a follower whoever has taken the leader's message.
+    // A leader's replicator commits, and on a follower the handler of the leader's message.
     ValueTask<long> IAuditTrail.CommitAsync(long endIndex, CancellationToken token) => new(0L);
 
     ValueTask IAuditTrail.WaitForApplyAsync(CancellationToken token) =>

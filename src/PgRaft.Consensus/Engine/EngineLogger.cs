@@ -38,8 +38,8 @@ internal sealed class EngineLogger(ILogger logger, Func<bool> isCandidate, Actio
 
         // Unreachable members and lost elections are the engine's warnings; this node says them
         // itself, once a change of state and with its own words. A call that ends with the
-        // membership of whom it went to is an error to the engine, sometimes; and each call to a
-        // log that has failed is one, though the node has ended for it and said why.
+        // membership of its target is an error to the engine, sometimes; and each call to a log
+        // that has failed is one, though the node has ended for it and said why.
         var level = logLevel >= LogLevel.Error && exception is not OperationCanceledException
                 && !StorageErrors.IsRepeated(exception)
             ? logLevel

@@ -1,5 +1,5 @@
 // The connections to one other node and what was learned over them. A connection that broke is made
-// again, also when nothing is to be sent: a follower has no other way to learn that a member is
+// again, also when there is nothing to send: a follower has no other way to learn that a member is
 // back, and would keep saying that it cannot be reached.
 // Threading: any thread. Failure: see PeerChannel.
 using Microsoft.Extensions.Logging;
@@ -13,7 +13,7 @@ namespace PgRaft.Consensus.Engine;
 /// <summary>One other node.</summary>
 internal sealed class Peer : IAsyncDisposable
 {
-    // More is better sent apart: it would hold up whoever wants to read for a while on a slow link.
+    // More is better sent apart: it would hold up readers for a while on a slow link.
     private const int BulkBytes = 64 * 1024;
     private static readonly TimeSpan FirstPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(8);
@@ -29,7 +29,7 @@ internal sealed class Peer : IAsyncDisposable
     /// <param name="logger">For connection failures.</param>
     /// <param name="heard">Told what it says of itself.</param>
     /// <param name="meters">Told of the bytes that pass.</param>
-    /// <param name="security">With whom its connections may go on.</param>
+    /// <param name="security">Decides which connections are accepted.</param>
     public Peer(
         MemberAddress address, Func<ChannelKind, Hello> hello, PeerContact contact, ILogger logger,
         Action<Hello>? heard = null, NodeMeters? meters = null, PeerSecurity? security = null)
@@ -48,7 +48,7 @@ internal sealed class Peer : IAsyncDisposable
         Bulk = Channel(ChannelKind.Client);
     }
 
-    /// <summary>Who and where.</summary>
+    /// <summary>The peer's id and address.</summary>
     public MemberAddress Address { get; }
 
     /// <summary>Votes and appends.</summary>
@@ -135,7 +135,7 @@ internal sealed class Peer : IAsyncDisposable
         {
             pause = pause < LongestPause ? pause : LongestPause;
 
-            // A pause between dials: nobody says that the member is back.
+            // A pause between dials: nothing signals that the member is back.
             await Task.Delay(pause, _closed.Token).ConfigureAwait(false);
             int failures = _health.Failures;
             if (_health.LastError is not null && await TryReconnectAsync().ConfigureAwait(false)

@@ -120,7 +120,7 @@ internal sealed class RaftEngine : RaftCluster<Member>
     {
         await StopAsync(CancellationToken.None).ConfigureAwait(false);
 
-        // Stopping and disposing fault whatever somebody could still wait for. Nobody does, and the
+        // Stopping and disposing fault every task that could still be awaited. None is, and the
         // runtime would report each as unobserved.
         Readiness.Observe();
         WaitForLeaderAsync(Timeout.InfiniteTimeSpan).Observe();

@@ -133,7 +133,7 @@ internal sealed class RemoteMember(
         }
     }
 
-    // Hazard 6: who is silent is not waited for when the others have decided.
+    // Hazard 6: a silent member is not waited for when the others have decided.
     private async Task<ReadOnlyMemory<byte>> UnlessDecidedAsync(
         Task<ReadOnlyMemory<byte>> call, Ballot ballot)
     {
@@ -152,7 +152,7 @@ internal sealed class RemoteMember(
         long term, TList entries, long prevLogIndex, long prevLogTerm, long commitIndex,
         CancellationToken token)
     {
-        // Never "unavailable": when a term ends for want of a majority is the replicator's matter.
+        // Never "unavailable": the replicator decides when a term ends for lack of a majority.
         long matchIndex = link.ProgressIn(term).MatchIndex;
         var result = matchIndex >= prevLogIndex
             ? HeartbeatResult.Replicated

@@ -1,4 +1,4 @@
-// Tasks that nobody may look at again: the runtime would report their failures.
+// Tasks that may never be awaited: the runtime would report their failures.
 // Threading: any thread. Failure: none.
 namespace PgRaft.Consensus.Engine;
 

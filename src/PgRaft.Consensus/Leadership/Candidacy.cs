@@ -103,7 +103,7 @@ internal sealed partial class Candidacy(
     }
 
     // In the term that the leader has ended with its consent, and in the one that begins with it,
-    // as long as nobody leads that.
+    // as long as that term has no leader.
     private bool IsTransferCandidate()
     {
         long term = log.Term;

@@ -9,7 +9,7 @@ using PgRaft.Consensus.Node;
 
 namespace PgRaft.Consensus.Leadership;
 
-/// <summary>Ends this node's leadership, whoever has found that it is over.</summary>
+/// <summary>Ends this node's leadership, whichever component finds that it is over.</summary>
 internal sealed partial class LeadershipEnd(
     NodeOptions options, EngineLog log, ConsensusLoop loop,
     ActiveConfiguration active, OtherMembers others, Proposals proposals,

@@ -28,7 +28,7 @@ internal sealed class LeadershipHistory(TimeProvider clock, NodeMeters meters)
     /// <summary>The cause where a later term ends a leadership.</summary>
     public static string BegunByAnother(long term) => $"another member began term {term}";
 
-    /// <summary>The reason of the next change, for who knows it before it shows.</summary>
+    /// <summary>The reason of the next change, from a caller that knows it in advance.</summary>
     public void Expect(string reason)
     {
         lock (_gate)

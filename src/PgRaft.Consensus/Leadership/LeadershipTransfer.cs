@@ -14,7 +14,7 @@
 //   -- up to here it can be called off, and nothing has happened --
 //   lease given up  pgraft_is_leader() is false everywhere
 //   asked           the target campaigns at once, and usually leads a few milliseconds later
-//   outcome         another leads; or nobody does in time, and this node campaigns itself
+//   outcome         another leads; or none does in time, and this node campaigns itself
 //
 // Writes that wait are told that this node does not lead once it does not, and go to the new leader
 // (ProposalRouter). The time for which they wait is bounded at each step.
@@ -121,8 +121,8 @@ internal sealed partial class LeadershipTransfer(
     }
 
     /// <summary>Gives up leadership to the best member, and also if none takes it.</summary>
-    /// <returns>Who leads the next term, or one after it; 0 when that did not become known in time,
-    /// or no member could be asked.</returns>
+    /// <returns>The leader of the next term, or of a later one; 0 when that did not become known in
+    /// time, or no member could be asked.</returns>
     public async Task<int> ToAnyAsync(LeaderTerm leaderTerm, CancellationToken token)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(token);
@@ -214,7 +214,7 @@ internal sealed partial class LeadershipTransfer(
         }
         catch (Exception) when (life.IsStopping)
         {
-            // There is nobody left to hand over.
+            // The node is stopping: the transfer ends with it.
         }
         catch (Exception e)
         {

@@ -1,4 +1,5 @@
-// Giving up leadership to whoever can take it, because an operator wants this node to follow.
+// Giving up leadership to any member that can take it, because an operator wants this node to
+// follow.
 // Threading: any thread. Failure: as IRaftNode says.
 using PgRaft.Consensus.Loop;
 using PgRaft.Consensus.Membership;
@@ -19,8 +20,8 @@ internal sealed class LeadershipYield(
         turn.RequireNoChange();
         await majority.RequireWithoutAsync(selfId, leaderTerm, token).ConfigureAwait(false);
 
-        // To somebody in particular, if anybody can take it: that is faster than an election, and
-        // must not become slower.
+        // To a specific member, if one can take it: that is faster than an election, and must not
+        // become slower.
         int taker = await transfer.ToAnyAsync(leaderTerm, token).ConfigureAwait(false);
         if (taker != 0 && taker != selfId)
         {
@@ -29,8 +30,8 @@ internal sealed class LeadershipYield(
 
         end.Depose(leaderTerm, "this node gave up leadership when asked to");
 
-        // Not the caller's to cancel: the engine would go on leading a term in which nobody can
-        // propose any more.
+        // Not the caller's to cancel: the engine would go on leading a term that accepts no more
+        // proposals.
         await resignation.ResignAsync().ConfigureAwait(false);
         return await OtherLeaderAsync(token).ConfigureAwait(false);
     }

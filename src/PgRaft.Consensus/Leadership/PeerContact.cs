@@ -13,8 +13,8 @@ internal sealed class PeerContact(TimeProvider clock, TimeSpan window)
     private long _snapshotBytes;
     private TaskCompletionSource? _nextMatch;
 
-    /// <summary>Called when the peer has more than before; must not block. For a node that is to
-    /// be added.</summary>
+    /// <summary>Called when the peer has more than before; must not block. For a joining
+    /// node.</summary>
     public Action? Advanced { get; set; }
 
     /// <summary>How long it takes to answer this node's appends.</summary>
@@ -59,7 +59,7 @@ internal sealed class PeerContact(TimeProvider clock, TimeSpan window)
     /// <param name="isMore">Whether it has taken entries.</param>
     public void Matched(bool isMore)
     {
-        // A full fence: whoever begins to wait after this sees the new index.
+        // A full fence: a thread that begins to wait after this sees the new index.
         Interlocked.Exchange(ref _nextMatch, null)?.TrySetResult();
         if (isMore)
         {

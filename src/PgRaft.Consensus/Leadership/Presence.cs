@@ -1,9 +1,9 @@
 // Whether another member is alive as far as this one has heard it, and since when.
 //
-// Three values: heard lately; asked lately and not answered since; neither. They also change with
-// nobody there to notice: a sign of life, and a failure, count for a time and no longer. So what
-// was true after the last event is kept, and what became of it since is worked out when asked; the
-// moment is then that at which the time was over, not the one at which somebody looked.
+// Three values: heard lately; asked lately and not answered since; neither. They also change
+// without any event: a sign of life, and a failure, count for a time and no longer. So what was
+// true after the last event is kept, and what became of it since is worked out when asked; the
+// moment is then that at which the time was over, not the one at which it was read.
 // Threading: any thread; one lock, memory work only. Failure: none.
 namespace PgRaft.Consensus.Leadership;
 

@@ -1,7 +1,7 @@
 // When this node gives up a term that it leads: it is asked to, a later term has begun, no majority
 // answers, or its disk hangs.
 //
-// Why it is hard: a later term is to be on disk first, and it may be the disk that hangs.
+// Why it is hard: a later term must be on disk first, and it may be the disk that hangs.
 // Threading: any thread. Failure: as the node.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
@@ -34,7 +34,7 @@ internal sealed partial class Resignation(
         }
     }
 
-    /// <summary>Gives up a term, once, whoever finds out that it is over.</summary>
+    /// <summary>Gives up a term, once, whichever caller finds out that it is over.</summary>
     /// <param name="term">The term.</param>
     /// <param name="laterTerm">The one for which it is given up; 0 = it is known, or there is none.
     /// </param>

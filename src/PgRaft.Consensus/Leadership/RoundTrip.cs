@@ -4,7 +4,8 @@
 // takes, the sync of its entries included: what an election timeout must be long against (Ongaro
 // 2014 §3.9, "broadcast time"). The least of the last seconds leaves out disks and waiting: it is
 // the network's latency.
-// Threading: one writer, whoever reads the peer's answers; any reader. Nothing is allocated.
+// Threading: one writer, the thread that reads the peer's answers; any reader. Nothing is
+// allocated.
 // Failure: none; a figure that is older than a minute is not given any more.
 namespace PgRaft.Consensus.Leadership;
 

@@ -1,5 +1,5 @@
-// For how long this node votes for nobody, itself included, because a leader counts on it: for the
-// lower election timeout after the leader's last sign of life.
+// For how long this node votes for no candidate, itself included, because a leader counts on it:
+// for the lower election timeout after the leader's last sign of life.
 //
 // A restart forgets when that was (hazard 8), so the start counts as a sign of life. The leader may
 // still count on what was promised before, with a longer timeout perhaps: so the timeout is on disk

@@ -123,7 +123,7 @@ internal readonly record struct LeadershipBegan(LeaderTerm Leadership) : IConsen
 }
 
 /// <summary>The leader gives up the lease of its term, permanently.</summary>
-/// <remarks>It is about to allow another candidate, who may use that at any later time.</remarks>
+/// <remarks>It is about to allow another candidate, which may use that at any later time.</remarks>
 internal readonly record struct LeaseCeded(long Term) : IConsensusEvent
 {
     public bool IsStale(ConsensusState state) => Term < state.View.CededTerm;

@@ -5,7 +5,7 @@
 
 namespace PgRaft.Consensus.Membership;
 
-/// <summary>Whom the engine counts.</summary>
+/// <summary>The members that the engine counts.</summary>
 internal sealed class ActiveConfiguration(
     int selfId, ConfigurationHistory configurations, MembershipNotices notices)
 {
@@ -51,7 +51,7 @@ internal sealed class ActiveConfiguration(
     /// <summary>Members, and what they follow from.</summary>
     /// <param name="Source">The configuration in the log.</param>
     /// <param name="Notice">What this node was told of its own membership.</param>
-    /// <param name="Members">Whom to count.</param>
+    /// <param name="Members">The members to count.</param>
     internal sealed record Basis(
         Configuration Source, MembershipNotice Notice, Configuration Members);
 }

@@ -1,5 +1,5 @@
-// Brings a node that is to be added so far that it can become a voter: it is told that it is to
-// join, reaches the other members, and has the log.
+// Brings a joining node so far that it can become a voter: it is told to join, reaches the other
+// members, and has the log.
 // Threading: during a change of members. Failure: PgraftException; nothing has changed then.
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Loop;
@@ -12,7 +12,7 @@ internal sealed class Admission(
     NodeOptions options, EngineLog log, ConfigurationHistory configurations,
     MembershipKeeper membership, OtherMembers others, ConsensusLoop loop, CatchUp catchUp)
 {
-    /// <summary>Waits until the node has nearly everything, so that it holds up nobody when it
+    /// <summary>Waits until the node has nearly everything, so that it delays no commit when it
     /// counts.</summary>
     public async Task BringUpAsync(
         string what, RemoteMember candidate, LeaderTerm leaderTerm,

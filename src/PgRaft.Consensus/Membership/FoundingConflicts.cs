@@ -53,8 +53,8 @@ internal sealed partial class FoundingConflicts(
     {
         if (log.Term == 0 && configurations.Latest.Configuration.IsOnly(options.Self.NodeId))
         {
-            // A leader looks for a member that is away many times in this time, and whoever stands
-            // for election asks everybody at least once.
+            // A leader looks for a member that is away many times in this time, and a candidate
+            // asks every member at least once.
             await Task.Delay(options.ElectionTimeoutMs * ObjectionTimeouts, token)
                 .ConfigureAwait(false);
         }
@@ -73,7 +73,7 @@ internal sealed partial class FoundingConflicts(
             return;
         }
 
-        // Anybody can say hello: only members are worth a word.
+        // Any node can say hello: only members are worth a word.
         int nodeId = theirs.NodeId;
         if (!active.Members.Contains(nodeId)
             && !options.InitialCluster.Any(m => m.NodeId == nodeId))
@@ -92,8 +92,8 @@ internal sealed partial class FoundingConflicts(
         }
     }
 
-    // The first release told lists apart by how hosts were spelt. Who founded by this node's very
-    // text, with it, has that number.
+    // The first release told lists apart by how hosts were spelt. A node founded under that release
+    // from this node's exact text has that number.
     private bool IsSpeltOtherwise(long incarnation) =>
         log.Term == 0 && membership.MayLeaveFounding && membership.ClusterIncarnation != incarnation
         && incarnation == SettingsFounding.IdAsWritten(options.ClusterId, options.InitialCluster);

@@ -2,9 +2,9 @@
 //
 // Why it is hard: a founder whose data_dir was emptied founds itself again by its settings, and
 // would be a voter with no memory of its votes and of what it has acknowledged. Every member says
-// in its hello which data_dir it knows the other by; so whoever has forgotten learns it before the
-// first request goes over the connection, in either direction.
-// Threading: any thread. Failure: what cannot be saved ends the node, but for want of room or of
+// in its hello which data_dir it knows the other by; so a node that has forgotten learns it before
+// the first request goes over the connection, in either direction.
+// Threading: any thread. Failure: what cannot be saved ends the node, except for lack of room or of
 // descriptors: then it is in memory, and saved with the next.
 using PgRaft.Consensus.Node;
 using PgRaft.Consensus.Storage;
@@ -29,7 +29,7 @@ internal sealed class Greetings(
     /// <summary>Raised when a node of the same cluster_id belongs to another founding.</summary>
     public event Action<Hello>? FoundedApart;
 
-    /// <summary>Whom this node is about to add; 0 = none.</summary>
+    /// <summary>The node that this one is about to add; 0 = none.</summary>
     public int InvitedId
     {
         get => Volatile.Read(ref _invitedId);
@@ -91,7 +91,7 @@ internal sealed class Greetings(
         if (theirs.ClusterIncarnation == 0
             || theirs.ClusterIncarnation != membership.ClusterIncarnation)
         {
-            // Whoever joins says hello again when it is a member.
+            // A joining node says hello again when it is a member.
             return;
         }
 
@@ -121,7 +121,7 @@ internal sealed class Greetings(
         }
         catch (PgraftException e) when (StorageErrors.IsResourceExhausted(e))
         {
-            // Whoever is met next is saved together with this one.
+            // The next new peer is saved together with this one.
         }
         catch (Exception e)
         {

@@ -16,7 +16,7 @@ public static class HostNames
     /// <summary>Whether two texts name the same host.</summary>
     public static bool AreSame(string one, string other) => Normal(one) == Normal(other);
 
-    /// <summary>Whether two members are to be reached at the same place.</summary>
+    /// <summary>Whether two members have the same host and port.</summary>
     public static bool AreSamePlace(MemberAddress one, MemberAddress other) =>
         one.Port == other.Port && AreSame(one.Host, other.Host);
 

@@ -25,7 +25,7 @@ internal static class Invitation
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    // Whoever has just been started, or has lost a connection, is reached by then.
+    // A node that has just been started, or has lost a connection, is reached by then.
     private static readonly TimeSpan MinWait = TimeSpan.FromSeconds(2);
 
     /// <summary>Asks a node to join; returns when it is ready to be sent the log.</summary>
@@ -136,9 +136,9 @@ internal static class Invitation
     }
 
     /// <summary>Asks whether a node is at its address.</summary>
-    /// <returns>Whether it is there and can be talked to; and why whoever is there refuses to be
-    /// that node. Neither when nobody answers, or it is the node in a version that does not fit.
-    /// </returns>
+    /// <returns>Whether it is there and can be talked to; and why the node at that address refuses
+    /// to be that node. Neither when nothing answers, or it is the node in a version that does not
+    /// fit.</returns>
     public static async Task<(bool IsThere, string? Refusal)> ProbeAsync(
         Peer peer, TimeSpan timeout, CancellationToken token)
     {

@@ -1,11 +1,11 @@
-// Which data_dir every other node had when this one first met it. Whoever comes back with another
-// one is told so, and knows that it has forgotten what it voted for and acknowledged: a founder
-// whose data_dir was emptied founds itself again by its settings.
+// Which data_dir every other node had when this one first met it. A node that comes back with
+// another one is told so, and knows that it has forgotten what it voted for and acknowledged: a
+// founder whose data_dir was emptied founds itself again by its settings.
 //
-// The first of a founding counts, whatever comes later: who was removed and added again has been
-// told to join, and needs no reminder. What was known in another founding is dropped.
-// Threading: any thread; saving takes turns, and keeps nobody else waiting. Failure: a damaged file
-// is refused by name.
+// The first of a founding counts, whatever comes later: a node that was removed and added again has
+// been told to join, and needs no reminder. What was known in another founding is dropped.
+// Threading: any thread; saving takes turns, and blocks no other caller. Failure: a damaged file is
+// refused by name.
 //
 // File "acquaintances": "PGRAFTAQ", i64 founding, for each node i32 id and 16 bytes of its
 // data_dir's id, u32 CRC32C of all before it.
@@ -65,10 +65,10 @@ internal sealed class KnownPeers
     }
 
     /// <summary>A node has said which data_dir it has.</summary>
-    /// <param name="nodeId">Who it is.</param>
+    /// <param name="nodeId">The node's id.</param>
     /// <param name="dataDir">Id of its data_dir; empty = it did not say.</param>
-    /// <param name="incarnation">Of this node; 0 = none, and then it meets nobody.</param>
-    /// <returns>Whether it was met for the first time, which is to be saved.</returns>
+    /// <param name="incarnation">Of this node; 0 = none, and then it registers no peer.</param>
+    /// <returns>Whether it was met for the first time, which must be saved.</returns>
     public bool Register(int nodeId, Guid dataDir, long incarnation)
     {
         if (incarnation == 0 || dataDir == Guid.Empty)

@@ -1,6 +1,6 @@
-// Who must be there before a change of members is proposed. It takes effect before it is committed,
-// and where those who are to commit it cannot, no later change can repair that: it would have to be
-// committed, too.
+// Which members must answer before a change of members is proposed. It takes effect before it is
+// committed, and where the members that must commit it cannot, no later change can repair that: it
+// would have to be committed, too.
 //
 // Threading: any thread; the members do not change meanwhile. Failure: PgraftException; nothing has
 // changed then.
@@ -35,9 +35,9 @@ internal sealed class MajorityCheck(
         }
     }
 
-    /// <summary>Throws unless a majority remains without a member. A removal is committed by those
-    /// who remain: if most of them do not answer, or lack what comes before it, the cluster would
-    /// stand still until that has changed.</summary>
+    /// <summary>Throws unless a majority remains without a member. A removal is committed by the
+    /// remaining members: if most of them do not answer, or lack what comes before it, the cluster
+    /// would stand still until that has changed.</summary>
     public async Task RequireWithoutAsync(
         int nodeId, LeaderTerm leaderTerm, CancellationToken token)
     {
@@ -102,7 +102,7 @@ internal sealed class MajorityCheck(
             : "Wait until those have caught up (see pgraft.replication), or remove them first.");
 
     /// <summary>What has come of a question to some of the members.</summary>
-    /// <param name="others">Whom to ask; null = a member that is not connected.</param>
+    /// <param name="others">The members to ask; null = a member that is not connected.</param>
     /// <param name="self">1 if this node is one of those that count.</param>
     /// <param name="asked">Timestamp after which an answer counts.</param>
     /// <param name="hasCommitted">Whether a member has what was committed then.</param>

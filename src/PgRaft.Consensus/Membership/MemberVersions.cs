@@ -2,7 +2,7 @@
 // newest data version that all of them read.
 //
 // A member that has not been heard since this node's start counts as one that reads the oldest
-// version anybody may still have. So no entry can come into the log that a member could not read,
+// version any node may still have. So no entry can come into the log that a member could not read,
 // and an upgrade is over for the data when the leader has heard the last member.
 // Threading: any thread; a short lock. Failure: none.
 using PgRaft.Consensus.Transport;
@@ -79,7 +79,7 @@ internal sealed class MemberVersions(NodeVersions own, int held)
         }
     }
 
-    /// <summary>These are the other members, and who is about to become one.</summary>
+    /// <summary>These are the other members, and any node about to become one.</summary>
     public void Others(IEnumerable<int> nodeIds)
     {
         lock (_gate)

@@ -100,7 +100,7 @@ internal sealed class MembershipKeeper(
         await _turn.WaitAsync(token).ConfigureAwait(false);
         if (active.Members.Contains(candidateId))
         {
-            // Whoever had the turn before has made it a member.
+            // The previous holder of the turn has made it a member.
             _turn.Release();
             return await vote().ConfigureAwait(false);
         }

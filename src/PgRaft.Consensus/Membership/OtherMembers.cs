@@ -1,5 +1,5 @@
-// The other members, and who is about to become one: for each the connections to it, and what it is
-// sent while this node leads.
+// The other members, and any node about to become one: for each the connections to it, and what it
+// is sent while this node leads.
 //
 // At a new address a member is another object, which the engine takes for the old one; what is
 // known of the node itself goes on being true.
@@ -111,7 +111,7 @@ internal sealed class OtherMembers(
     /// <summary>Connects to the members that this node has never met.</summary>
     /// <remarks>Followers have no other reason to connect, and the leader may be gone when one of
     /// them comes back with an empty data_dir. Not before there is a leader: then most members run.
-    /// Who cannot be reached is tried again by its Peer.</remarks>
+    /// An unreachable member is tried again by its Peer.</remarks>
     public void GreetUnknown()
     {
         foreach (var member in InUse)
@@ -123,7 +123,7 @@ internal sealed class OtherMembers(
         }
     }
 
-    /// <summary>Tells the replicator whom to send the log, and who counts.</summary>
+    /// <summary>Tells the replicator which nodes get the log, and which are voters.</summary>
     public void UpdateReplication()
     {
         // Of two that look one after the other, the later must be heard last.

@@ -33,8 +33,8 @@ internal sealed partial class OwnMembership(
     public long RemovedIndex => CountsSelf ? 0 : notices.Current.RemovedIndex;
 
     /// <summary>The founding this node belongs to; 0 = none yet.</summary>
-    /// <remarks>Only as a member, or a former one: who catches up passes through configurations of
-    /// before the cluster went on alone, which have the old founding.</remarks>
+    /// <remarks>Only as a member, or a former one: a node catching up passes through configurations
+    /// of before the cluster went on alone, which have the old founding.</remarks>
     public long ClusterIncarnation => CountsSelf || RemovedIndex > 0
         ? configurations.Latest.Configuration.ClusterIncarnation
         : 0;

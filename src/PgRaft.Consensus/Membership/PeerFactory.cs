@@ -1,4 +1,4 @@
-// Makes the connections to other nodes, to members and to those that are to be asked something.
+// Makes the connections to other nodes: members, and nodes that are only queried.
 // Threading: any thread. Failure: none.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;

@@ -1,4 +1,4 @@
-// Who is at an address, before a member is said to have moved there.
+// Which node is at an address, before a member is said to have moved there.
 //
 // Threading: any thread, during a change of members. Failure: PgraftException; nothing has changed
 // then.
@@ -14,7 +14,7 @@ internal sealed class PlaceCheck(
 {
     /// <summary>Throws if an address is that of another member.</summary>
     /// <remarks>Those that have swapped addresses would otherwise be refused for each other, both.
-    /// Whoever answers at an address shows whose it is.</remarks>
+    /// The node that answers at an address shows whose it is.</remarks>
     public async Task RequireFreeAsync(string what, MemberAddress member, CancellationToken token)
     {
         var members = configurations.Latest.Configuration;
@@ -54,10 +54,10 @@ internal sealed class PlaceCheck(
     }
 
     /// <summary>Throws unless a member is at an address, or may be on its way there.</summary>
-    /// <remarks>Another node's port would be believed until the first message is refused there. Who
-    /// does not answer may be on its way: then the others must be able to commit it without that
-    /// member. Where they cannot, the entry would be on this node's disk alone, for which it would
-    /// have to refuse the other its vote.</remarks>
+    /// <remarks>Another node's port would be believed until the first message is refused there. A
+    /// member that does not answer may be on its way: then the others must be able to commit it
+    /// without that member. Where they cannot, the entry would be on this node's disk alone, for
+    /// which it would have to refuse the other its vote.</remarks>
     public async Task RequireThereAsync(
         string what, MemberAddress member, LeaderTerm leaderTerm, CancellationToken token)
     {

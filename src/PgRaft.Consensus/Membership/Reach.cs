@@ -1,7 +1,7 @@
-// Whether a node that is to be added reaches the members at the addresses by which the cluster
-// knows them. Only that node can tell: a name or a loopback address may lead it to itself, a
-// firewall may let connections pass in one direction. A voter that reaches nobody is worse than
-// none: it counts, but cannot be elected, and writes through it fail.
+// Whether a joining node reaches the members at the addresses by which the cluster knows them. Only
+// that node can tell: a name or a loopback address may lead it to itself, a firewall may let
+// connections pass in one direction. A voter that reaches no member is worse than none: it counts,
+// but cannot be elected, and writes through it fail.
 //
 // On the wire it is the end of the message that asks a node to join. A release that does not know
 // it passes over it and answers without an end of its own: then nothing is known, and it is added
@@ -31,7 +31,7 @@ internal static class Reach
         return timeout > LeastLimit ? timeout : LeastLimit;
     }
 
-    /// <summary>Adds the members that are to be reached to a request.</summary>
+    /// <summary>Adds the members to reach to a request.</summary>
     public static void WritePlaces(FrameWriter request, IReadOnlyCollection<MemberAddress> places)
     {
         request.Int32(places.Count);

@@ -73,6 +73,6 @@ public sealed class NodeMeters
     /// <summary>Snapshots of a leader that were installed.</summary>
     public Meter SnapshotsInstalled { get; } = new();
 
-    /// <summary>Snapshots that were not written for want of room.</summary>
+    /// <summary>Snapshots that were not written for lack of room.</summary>
     public Meter SnapshotFailures { get; } = new();
 }

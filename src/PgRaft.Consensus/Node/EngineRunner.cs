@@ -1,6 +1,7 @@
 // Starts and stops the engine. A node that begins another cluster gets another one, because an
 // engine keeps its members and its role.
-// Threading: any thread; whoever changes the engine of a started node has the turn (EnterAsync).
+// Threading: any thread; a caller that changes the engine of a started node has the turn
+// (EnterAsync).
 // Failure: the engine's, and the disk's.
 using Microsoft.Extensions.Logging;
 using PgRaft.Consensus.Engine;
@@ -16,15 +17,15 @@ internal sealed class EngineRunner(
     ActiveConfiguration active, MembershipKeeper keeper, OtherMembers others,
     OwnLeadership leadership, ILogger logger) : IAsyncDisposable
 {
-    // Not disposed: whoever asks later is told that the node is stopping.
+    // Not disposed: a later caller is told that the node is stopping.
     private readonly SemaphoreSlim _turn = new(1, 1);
     private RaftEngine? _running;
 
     /// <summary>Raised when an engine has started; must not block.</summary>
     public event Action? Started;
 
-    /// <summary>Waits until nobody else replaces the engine. To be followed by <see cref="Leave"/>.
-    /// </summary>
+    /// <summary>Waits until no other caller replaces the engine. To be followed by
+    /// <see cref="Leave"/>.</summary>
     public Task EnterAsync(CancellationToken token) => _turn.WaitAsync(token);
 
     /// <summary>Others may replace the engine.</summary>
@@ -33,7 +34,8 @@ internal sealed class EngineRunner(
     /// <summary>Starts an engine.</summary>
     public async Task StartAsync(CancellationToken token)
     {
-        // By the configuration that counts: who was the only member once may have been removed.
+        // By the configuration that counts: a node that was once the only member may have been
+        // removed.
         var members = keeper.Begin();
         if (active.Members.IsOnly(options.Self.NodeId))
         {
@@ -66,7 +68,7 @@ internal sealed class EngineRunner(
         }
     }
 
-    /// <summary>Stops the engine permanently. Whoever is replacing it starts another one first.
+    /// <summary>Stops the engine permanently. A replacement under way starts another one first.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

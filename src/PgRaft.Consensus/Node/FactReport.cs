@@ -1,4 +1,4 @@
-// What this node has measured and heard, for those who look for the cause of trouble.
+// What this node has measured and heard, for troubleshooting.
 // Threading: any thread; reads only. Failure: none.
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Storage;

@@ -71,7 +71,7 @@ internal sealed class LeaderClient(
         }
     }
 
-    // Before the request leaves: whoever gives up here knows that nothing was done.
+    // Before the request leaves: a caller that gives up here knows that nothing was done.
     private static async ValueTask ReachAsync(
         Peer leader, PeerChannel client, CancellationToken token)
     {

@@ -13,11 +13,12 @@ internal sealed class MemberReport(
     OwnRole role, OwnMembership membership, ActiveConfiguration active, OtherMembers others,
     LeaderContact leader)
 {
-    /// <summary>Who is a member.</summary>
+    /// <summary>The cluster's members.</summary>
     /// <remarks>While a leader is heard: what it has committed, for a change under way may still be
-    /// taken back. Without one nobody says what is committed, least of all after a restart: then it
-    /// is the newest configuration in the log, by which this node votes and counts a majority. That
-    /// this node is no member any more, or not yet, is known even where the rest is not.</remarks>
+    /// taken back. Without one no node says what is committed, least of all after a restart: then
+    /// it is the newest configuration in the log, by which this node votes and counts a majority.
+    /// That this node is no member any more, or not yet, is known even where the rest is
+    /// not.</remarks>
     public Configuration Members
     {
         get

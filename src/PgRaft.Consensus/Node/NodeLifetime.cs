@@ -1,6 +1,6 @@
 // Whether a node runs, stops or has failed.
 //
-// Much of its work is begun by an event, and has no caller who could be told of an error. Such an
+// Much of its work is begun by an event, and has no caller that could be told of an error. Such an
 // error ends the node: nothing is repaired in flight.
 // Threading: any thread. Failure: Fail() ends the node once; its host sees Failure complete
 // and takes it down.
@@ -44,8 +44,8 @@ internal sealed partial class NodeLifetime(ILogger logger) : IDisposable
         }
     }
 
-    /// <summary>Does work that nobody waits for. What it throws ends the node, unless that stops.
-    /// </summary>
+    /// <summary>Does work that no caller waits for. What it throws ends the node, unless that
+    /// stops.</summary>
     public async Task RunAsync(Func<Task> work)
     {
         try
@@ -85,7 +85,7 @@ internal sealed partial class NodeLifetime(ILogger logger) : IDisposable
     /// <inheritdoc/>
     public void Dispose() => _stopping.Dispose();
 
-    // Who awaits Failure reports it.
+    // The host, which awaits Failure, reports it.
     [LoggerMessage(102, LogLevel.Debug, "node failed: {Reason}")]
     private static partial void LogFailed(ILogger logger, Exception exception, string reason);
 }

@@ -164,8 +164,8 @@ internal sealed class NodeStorage : IDisposable
         return history;
     }
 
-    // Who was told of an earlier life has taken its founding back, and so has who was asked to join
-    // another one.
+    // A node that was told of an earlier life has taken its founding back, and so has one that was
+    // asked to join another one.
     private static Configuration ReadFounding(
         NodeOptions options, DataDirectory directory, SegmentedLog log, MembershipNotice notice)
     {

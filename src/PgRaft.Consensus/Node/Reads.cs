@@ -80,7 +80,7 @@ internal sealed class Reads(
             }
             catch (PgraftException e) when (e.Code is StatusCode.NotLeader or StatusCode.NoLeader)
             {
-                // A read changes nothing: asking again, when who leads has changed, is safe.
+                // A read changes nothing: asking again, when the leader has changed, is safe.
                 await changed.WaitAsync(token).ConfigureAwait(false);
             }
         }

@@ -44,7 +44,7 @@ internal static class ClientPath
     }
 
     // A courtesy, before the work: giving the file its name is what must fail, and does. So it does
-    // where nobody can look, with a reason that is the client's.
+    // where the path cannot be checked, with a reason that is the client's.
     internal static void RequireFree(IStorageIo io, string path)
     {
         try

@@ -1,7 +1,7 @@
 // Going on with what this member has when the majority is lost permanently.
 //
-// Why it is hard: whoever was left behind may come back; as for a restored backup, the cluster that
-// begins again has a new founding and far later terms (Restoration).
+// Why it is hard: a member that was left behind may come back; as for a restored backup, the
+// cluster that begins again has a new founding and far later terms (Restoration).
 //
 // Threading: any thread; the engine is replaced in turn. Failure: as IRaftNode says. It is one
 // durable step, a log record: before it nothing has changed, after it the new cluster begins at

@@ -1,7 +1,7 @@
-// When a member may go on alone: only if nobody it can reach leads, knows who leads, is one of a
+// When a member may go on alone: only if no node it can reach leads, knows who leads, is one of a
 // majority, or has a newer log. What it cannot reach it cannot ask: that the others are gone for
 // ever is the operator's word.
-// Threading: while nobody else replaces the engine (EngineRunner); Report at any time. Failure:
+// Threading: while no other caller replaces the engine (EngineRunner); Report at any time. Failure:
 // PgraftException(WrongState) that says what speaks against it; nothing has changed then.
 using System.Globalization;
 using PgRaft.Consensus.Engine;
@@ -79,7 +79,7 @@ internal sealed class LostMajorityCheck(
     }
 
     // The newest, and unless it is known to be committed the one before, too, by which others may
-    // elect a leader. That one is committed: otherwise nobody would have proposed the newest.
+    // elect a leader. That one is committed: otherwise no leader would have proposed the newest.
     // What this node made up alone is of no use to others.
     private Configuration[] MayBeInForce()
     {
@@ -163,7 +163,7 @@ internal sealed class LostMajorityCheck(
     {
         for (int i = 0; i < inForce.Length; i++)
         {
-            // Who has the newest does not elect by the one before.
+            // A member that has the newest does not elect by the one before.
             var electing = others
                 .Where((_, j) => answers[j].IsThere && (i == 0 || !HasNewest(answers[j].Report)))
                 .Select(a => a.NodeId).Append(SelfId).ToHashSet();

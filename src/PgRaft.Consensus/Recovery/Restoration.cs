@@ -1,9 +1,9 @@
 // Beginning again from a backup, on a node that belongs to no cluster.
 //
-// Why it is hard: whoever was left behind may come back. The cluster has a new founding, so that no
-// member of the old one can vote in it, lead it or join it, over a new connection or an open one.
-// And its terms begin far above the old ones, so that a term that was handed out as a fencing token
-// meanwhile is an old one.
+// Why it is hard: a member that was left behind may come back. The cluster has a new founding, so
+// that no member of the old one can vote in it, lead it or join it, over a new connection or an
+// open one. And its terms begin far above the old ones, so that a term that was handed out as a
+// fencing token meanwhile is an old one.
 //
 // Threading: any thread; the engine is replaced in turn. Failure: as IRaftNode says. It is one
 // durable step, a rename: before it nothing has changed but the term, after it the new cluster

@@ -1,8 +1,8 @@
 // The entries that are arriving in parts, if any.
 //
 // They outlive the connection and the leader that sent them: on a bad link, or while leaders
-// change, each part is a step forward, and whoever sends the same entries goes on where the last
-// one stopped.
+// change, each part is a step forward, and any leader that sends the same entries goes on where the
+// last one stopped.
 // Threading: any thread; a short lock. Failure: none. There is one range at a time, no longer than
 // a message may be, and memory follows the bytes that really arrive. A range of which no part has
 // come for long is dropped.
@@ -35,7 +35,7 @@ internal sealed class AppendInbox(TimeProvider clock) : IDisposable
     }
 
     /// <summary>Takes a part, unless one before it is missing.</summary>
-    /// <param name="incarnation">Of whoever sent it.</param>
+    /// <param name="incarnation">The sender's.</param>
     /// <param name="part">What was sent.</param>
     /// <returns>What there is of the range, from its beginning on. It does not change.</returns>
     public ReadOnlyMemory<byte> Take(long incarnation, in AppendPart part)

@@ -1,5 +1,5 @@
 // What a step of the consensus loop, or of its replicator, asks for.
-// Threading: one step fills it, and whoever made the step carries it out. Failure: none.
+// Threading: one step fills it, and the step's caller carries it out. Failure: none.
 using PgRaft.Consensus.Membership;
 
 namespace PgRaft.Consensus.Replication;
@@ -18,7 +18,7 @@ internal enum MessageKind
 }
 
 /// <summary>A message that is to leave.</summary>
-/// <param name="NodeId">To whom.</param>
+/// <param name="NodeId">The recipient.</param>
 /// <param name="Kind">What it is.</param>
 /// <param name="PreviousIndex">The entry before those that it carries.</param>
 /// <param name="PreviousTerm">Its term.</param>
@@ -52,13 +52,13 @@ internal sealed class Instructions
     /// <summary>To be sent, in this order.</summary>
     public List<Message> Messages { get; } = [];
 
-    /// <summary>Members whose connection is to be closed if it is silent.</summary>
+    /// <summary>Members whose connection must be closed if it is silent.</summary>
     public List<int> Stalled { get; } = [];
 
     /// <summary>A member whose log matches, and whether further than before.</summary>
     public (int NodeId, bool IsMore)? Match { get; set; }
 
-    /// <summary>Whether entries that wait for others are to be written now.</summary>
+    /// <summary>Whether entries that wait for others must be written now.</summary>
     public bool WritesGathered { get; set; }
 
     /// <summary>Up to here the log is committed; 0 = nothing new.</summary>

@@ -221,7 +221,7 @@ internal sealed partial class MemberLink(
         }
         catch (PgraftException)
         {
-            // Whoever sends what is under way now meets the same.
+            // The deferred send meets the same error.
             return false;
         }
 
@@ -259,7 +259,7 @@ internal sealed partial class MemberLink(
         return lacking > 0 && batch.Count == 0;
     }
 
-    // Another leader's, whom this node follows by now: not this one's to send.
+    // Entries of a later leader, which this node follows by now: not this one's to send.
     private static void LeaveOutLaterTerms(long term, List<LogRecord> batch)
     {
         while (batch.Count > 0 && batch[^1].Term > term)

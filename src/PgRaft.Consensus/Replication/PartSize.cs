@@ -2,10 +2,10 @@
 // election timeout. So each message is answered long before either side takes the other for dead,
 // and heartbeats, votes and reads wait behind one of them at most.
 //
-// It is found by trying, because nobody knows the link: what is answered fast is followed by twice
-// as much, what takes long by half, and a message that was not answered by the least there is. Time
+// It is found by trying, because the link is unknown: what is answered fast is followed by twice as
+// much, what takes long by half, and a message that was not answered by the least there is. Time
 // that even a heartbeat takes does not count: less would not be answered sooner.
-// Threading: with the turn of whoever sends. Failure: none.
+// Threading: under the sender's turn. Failure: none.
 using PgRaft.Consensus.Leadership;
 
 namespace PgRaft.Consensus.Replication;

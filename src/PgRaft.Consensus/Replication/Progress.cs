@@ -7,7 +7,7 @@ internal readonly record struct MemberProgress(
     long MatchIndex, long NextIndex, long AcknowledgedAt);
 
 /// <summary>One member.</summary>
-/// <param name="nodeId">Who it is.</param>
+/// <param name="nodeId">The member's id.</param>
 /// <param name="nextIndex">Where the search for the place begins at which the logs agree.</param>
 /// <param name="now">When it began to count.</param>
 internal sealed class Progress(int nodeId, long nextIndex, long now)
@@ -18,7 +18,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     private int _failures;
     private int _inFlight;
 
-    /// <summary>Who it is.</summary>
+    /// <summary>The member's id.</summary>
     public int NodeId => nodeId;
 
     /// <summary>Whether it counts; one that is about to be added does not.</summary>
@@ -130,7 +130,7 @@ internal sealed class Progress(int nodeId, long nextIndex, long now)
     /// <param name="lastPossible">The last one that can agree, as it says.</param>
     public void Refused(long index, long lastPossible)
     {
-        // Nothing comes before the first: who refuses that will refuse it again.
+        // Nothing comes before the first: a member that refuses that will refuse it again.
         (IsFar, IsHeld) = (false, index == 0);
         long before = Math.Max(Math.Min(index - 1, lastPossible), 0);
         MatchIndex = Math.Min(MatchIndex, before);

@@ -3,9 +3,9 @@
 // again: with many clients, half of them are on their way while the others come.
 //
 // Why it is hard: no other writer may come. So a batch waits only when writers are many and some
-// wait already; only until half of all who wait or were answered are there; and no longer than the
-// last batch took, or pgraft.max_batch_delay. Where a majority is far away, batches do not wait for
-// answers: the next one leaves after that delay.
+// wait already; only until half of the waiting or answered writers are there; and no longer than
+// the last batch took, or pgraft.max_batch_delay. Where a majority is far away, batches do not wait
+// for answers: the next one leaves after that delay.
 // Threading: as the replicator. Failure: none.
 namespace PgRaft.Consensus.Replication;
 

@@ -25,7 +25,7 @@ internal sealed class ReplicationContext
     /// <summary>Whether a node takes a long append in parts.</summary>
     public required Func<int, bool> TakesParts { get; init; }
 
-    /// <summary>What a node lacks cannot be read for want of descriptors or memory.</summary>
+    /// <summary>What a node needs cannot be read for lack of descriptors or memory.</summary>
     public required Action<int, PgraftException> CannotRead { get; init; }
 
     /// <summary>The snapshot of an index cannot be read any more.</summary>

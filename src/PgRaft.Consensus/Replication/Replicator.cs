@@ -1,6 +1,6 @@
 // Raft's replication, as the leader of one term does it: who is sent what, what is committed, and
-// whether a majority still follows. A pure state machine: what happens comes in, what is to be done
-// goes out. ConsensusLoop feeds it and carries out its instructions.
+// whether a majority still follows. A pure state machine: what happens comes in, instructions come
+// out. ConsensusLoop feeds it and carries them out.
 //
 //   an entry was appended -> a batch leaves (ReplicationBatcher), to each member that is not busy
 //   a member has answered -> its match index grows -> what a majority has on disk is committed
@@ -83,10 +83,10 @@ internal sealed class Replicator
     }
 
     /// <summary>These are the members from now on.</summary>
-    /// <param name="voters">Who counts: the newest configuration in the log.</param>
-    /// <param name="joiningId">Who is about to be added, and catches up; 0 = none.</param>
+    /// <param name="voters">The voters: the newest configuration in the log.</param>
+    /// <param name="joiningId">The joining node, which is catching up; 0 = none.</param>
     /// <param name="now">The time.</param>
-    /// <param name="todo">Receives what is to be done.</param>
+    /// <param name="todo">Receives the instructions.</param>
     public void SetMembers(Configuration voters, int joiningId, long now, Instructions todo)
     {
         var members = voters.Addresses.Select(a => a.NodeId).Where(id => id != _selfId).ToList();
@@ -146,8 +146,8 @@ internal sealed class Replicator
     /// <summary>More of the log is on this node's disk.</summary>
     public void Written(long now, Instructions todo) => Count(now, todo);
 
-    /// <summary>Entries up to an index have been applied, and their writers answered, who may write
-    /// again.</summary>
+    /// <summary>Entries up to an index have been applied, and their writers answered; they may
+    /// write again.</summary>
     public void WritersAnswered(long index, long now, Instructions todo)
     {
         if (index < _sentIndex || index <= _answeredIndex)
@@ -163,8 +163,8 @@ internal sealed class Replicator
             return;
         }
 
-        // A message takes along whatever the log has, so more than the batch may be committed. Who
-        // was not sent that is sent it now.
+        // A message takes along whatever the log has, so more than the batch may be committed. A
+        // member that was not sent that is sent it now.
         if (index > _sentIndex)
         {
             _sentIndex = index;
@@ -261,7 +261,7 @@ internal sealed class Replicator
     /// <param name="index">Up to here the member has it installed; 0 = it had no room, or there was
     /// none here that could be read.</param>
     /// <param name="now">The time.</param>
-    /// <param name="todo">Receives what is to be done.</param>
+    /// <param name="todo">Receives the instructions.</param>
     public void SnapshotEnded(int nodeId, long index, long now, Instructions todo)
     {
         if (Find(nodeId) is not { } member)

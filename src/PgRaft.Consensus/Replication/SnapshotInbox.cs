@@ -1,5 +1,5 @@
-// The snapshot that is arriving, if any. It becomes visible to nobody before it is whole, verified
-// and durable.
+// The snapshot that is arriving, if any. It is not visible before it is whole, verified and
+// durable.
 // Threading: used from one snapshot connection at a time; a second sender replaces the first, whose
 // pieces are then refused. Failure: a damaged transfer is refused and starts over. One for which
 // room, a descriptor or memory is lacking is dropped at once, with what it has taken: nothing that

@@ -39,7 +39,7 @@ internal sealed class SnapshotSender(
     private static readonly TimeSpan SignOfLife = TimeSpan.FromMilliseconds(250);
     private readonly FrameWriter _frame = new();
 
-    // A voter takes a leader for dead from whom nothing comes for an election timeout.
+    // A voter presumes a leader dead when it is silent for an election timeout.
     private readonly PartSize _size =
         new(TimeSpan.FromMilliseconds(context.ElectionTimeoutMs), peer.Contact.RoundTrip);
 

@@ -156,8 +156,8 @@ internal sealed class AppendRequests(
         return newest;
     }
 
-    // Who waits for a disk that hangs cannot give up, and keeps its entries and its connection; its
-    // leader gives up after an election timeout, and comes again with another.
+    // A request that waits for a disk that hangs cannot give up, and keeps its entries and its
+    // connection; its leader gives up after an election timeout, and comes again with another.
     private async ValueTask RequireDiskAsync(CancellationToken token)
     {
         if (!disk.IsStalled)

@@ -7,7 +7,7 @@ using PgRaft.Consensus.Transport;
 
 namespace PgRaft.Consensus.Requests;
 
-/// <summary>Answers whoever adds this node, or says that it was removed.</summary>
+/// <summary>Answers a member that adds this node, or says that it was removed.</summary>
 internal sealed class MembershipRequests(
     NodeOptions options, EngineLog log, OwnMembership membership, MembershipKeeper keeper,
     PeerFactory peers, PeerAdmission admission, RequestTurn turn)
@@ -38,8 +38,8 @@ internal sealed class MembershipRequests(
         Reach.WriteMissed(answer, missed);
     }
 
-    /// <summary>A member says that this node was removed. Whoever is founded meanwhile is no member
-    /// of the sender's cluster any more.</summary>
+    /// <summary>A member says that this node was removed. A node founded meanwhile is no member of
+    /// the sender's cluster any more.</summary>
     public async ValueTask RemovedAsync(
         Hello peer, BodyReader body, FrameWriter answer, CancellationToken token)
     {

@@ -10,7 +10,7 @@ namespace PgRaft.Consensus.Requests;
 internal sealed class PeerAdmission(
     OwnMembership membership, ActiveConfiguration active, ConsensusLoop loop)
 {
-    /// <summary>Refuses whoever does not belong to this node's founding (hazard 12).</summary>
+    /// <summary>Refuses a peer that does not belong to this node's founding (hazard 12).</summary>
     /// <remarks>Not only at the hello: this node may have founded a cluster, joined one, or gone on
     /// alone since, and the members that it left must not reach it over an open connection. Node
     /// ids are not compared: a rightful candidate or leader may be a member by an entry that this
@@ -36,8 +36,8 @@ internal sealed class PeerAdmission(
     }
 
     /// <summary>Refuses entries while this node is no member.</summary>
-    /// <remarks>What an emptied data_dir acknowledges counts for what it had before. Who has an old
-    /// configuration may still take this node for a member.</remarks>
+    /// <remarks>What an emptied data_dir acknowledges counts for what it had before. A leader with
+    /// an old configuration may still take this node for a member.</remarks>
     public void RequireMembership(int sender)
     {
         if (!membership.TakesEntries)

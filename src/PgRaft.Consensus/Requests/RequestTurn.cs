@@ -1,8 +1,8 @@
 // Keeps votes, appends, and changes of what this node belongs to apart: a leader's lease rests on
 // the order of the first two (hazard 23).
 //
-// What waited is judged again: whoever had the turn may have asked this node to join another
-// founding, or have founded or restored it.
+// What waited is judged again: the previous holder of the turn may have asked this node to join
+// another founding, or have founded or restored it.
 // Threading: any thread. Failure: as PeerAdmission, and cancellation; then there is nothing to
 // leave.
 using PgRaft.Consensus.Transport;

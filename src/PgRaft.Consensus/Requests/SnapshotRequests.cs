@@ -2,7 +2,7 @@
 // covered is not refused but acknowledged, and one for which there is no room is refused: the
 // leader begins again later, and until then this node has the old one, its log and its vote.
 // Threading: called concurrently for different connections; what touches the disk leaves the pool.
-// Failure: as PeerRequests, but want of room for what arrives, up to its getting a name, ends
+// Failure: as PeerRequests, but lack of room for what arrives, up to its getting a name, ends
 // nothing but the transfer (SnapshotInbox).
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Membership;

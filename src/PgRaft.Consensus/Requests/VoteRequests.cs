@@ -1,4 +1,4 @@
-// Whom this node gives its vote.
+// Which candidate gets this node's vote.
 //
 // A leader's lease rests on these guards: no vote in the first election timeout after a start
 // (hazard 8), nor within one of a leader's sign of life (hazards 23 and 24). A candidate that the
@@ -27,8 +27,8 @@ internal sealed class VoteRequests(
     {
         var result = new Result<PreVoteResult> { Term = log.Term };
 
-        // The vote itself needs the disk. Without it elections would follow one another that nobody
-        // can win, each of which puts off whoever could.
+        // The vote itself needs the disk. Without it elections would follow one another that no
+        // candidate can win, each of which puts off a member that could.
         if (MayVote() && !disk.IsStalled)
         {
             long term = body.Int64();
@@ -87,8 +87,8 @@ internal sealed class VoteRequests(
     }
 
     // A node that is no member may have lost its memory of a vote, or of entries that it has
-    // acknowledged: it gives none until a leader has brought it up to date, and nobody needs it
-    // before, because nobody counts it.
+    // acknowledged: it gives none until a leader has brought it up to date, and no candidate needs
+    // it before, because none counts it.
     // A leader's lease rests on the rest: no vote within the lower election timeout of its last
     // sign of life, which a restarted voter may have forgotten (hazard 8), nor while this node
     // leads itself.
@@ -127,8 +127,8 @@ internal sealed class VoteRequests(
     // consent that arrives late, or twice, concerns an election of which no lease is left to
     // protect, and it is good for that election alone. A lease of any later term was acknowledged
     // by a majority that votes in that term's election or in later ones only. So it does not matter
-    // whom this node has heard, and whether it remembers (docs/consensus.md). What it has voted it
-    // must remember all the same.
+    // which leader this node has heard, and whether it remembers (docs/consensus.md). What it has
+    // voted it must remember all the same.
     // Source: Ongaro 2014 §4.2.3.
     private bool IsTransferElection(long term, long consentTerm) =>
         consentTerm != 0 && consentTerm == term - 1 && !loop.HoldsLease

@@ -38,9 +38,9 @@ internal static class AtomicFile
         SyncName(io, path);
     }
 
-    // Makes the name that a file has just got durable. When that fails nobody knows what a restart
-    // will find, whatever the reason: so it is never called want of room, of a descriptor or of
-    // memory, with which some callers go on as if nothing had been done.
+    // Makes the name that a file has just got durable. When that fails it is unknown what a restart
+    // will find, whatever the reason: so it is never reported as a lack of room, of a descriptor or
+    // of memory, with which some callers go on as if nothing had been done.
     internal static void SyncName(IStorageIo io, string path)
     {
         try

@@ -66,7 +66,7 @@ public sealed class DataDirectory : IDisposable
         io.CreateDirectory(path);
         if (!io.Exists(System.IO.Path.Combine(path, StampName)))
         {
-            // Before anything in it is touched: it may be somebody else's, named by mistake.
+            // Before anything in it is touched: it may belong to something else, named by mistake.
             RefuseForeignFiles(path);
         }
 
@@ -85,7 +85,7 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    // Whether a directory is some member's, whoever's.
+    // Whether a directory is the data_dir of any member.
     internal static bool IsOne(IStorageIo io, string directory) =>
         io.Exists(System.IO.Path.Combine(directory, StampName))
         && io.Exists(System.IO.Path.Combine(directory, LockName));

@@ -1,4 +1,4 @@
-// Who waits for which index to be on disk.
+// The callers that wait for an index to be on disk.
 // Threading: the owner's lock guards all. Most continuations run elsewhere; those that asked for it
 // run on the thread that completes them, which therefore must not hold that lock: TakeUpTo under
 // the lock, Complete after it. Failure: none.

@@ -1,9 +1,9 @@
 // The system calls that storage needs and the class library does not offer: fdatasync (fsync
 // also journals time stamps: a second write per batch), sync of a directory, a lock that no
 // environment variable turns off, an event that costs one call a side, whether a file is there with
-// an answer for "nobody knows", and for files that a client names: creating one that must not be
-// there, giving it a name that must not be there, and opening one that may be a pipe. Blittable
-// arguments only, so no unsafe code.
+// an answer for "unknown", and for files that a client names: creating one that must not be there,
+// giving it a name that must not be there, and opening one that may be a pipe. Blittable arguments
+// only, so no unsafe code.
 // Threading: stateless. Failure: PgraftException naming the file.
 using System.Runtime.InteropServices;
 using System.Text;

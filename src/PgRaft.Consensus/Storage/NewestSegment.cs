@@ -3,7 +3,7 @@
 // looks like a shorter one, and its node would go on without entries that it has acknowledged.
 // The number is overwritten where it stands: that takes no room on a full disk, and sixteen bytes
 // of one sector are written whole or not at all (docs/formats.md).
-// Threading: one thread at a time. Failure: a damaged file is refused by name; want of room is no
+// Threading: one thread at a time. Failure: a damaged file is refused by name; lack of room is no
 // failure of Note, because the older number stays true.
 //
 // File "log.newest": "PGRTLAST", u32 id of the segment, u32 CRC32C of all before it.

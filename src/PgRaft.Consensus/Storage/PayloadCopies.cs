@@ -30,7 +30,7 @@ internal struct PayloadCopies
 
         if (_free.Length < shared)
         {
-            // Filled before anybody sees it.
+            // Filled before it is read.
             _free = GC.AllocateUninitializedArray<byte>((int)Math.Min(_toCome, ArrayBytes));
         }
 

@@ -1,6 +1,6 @@
 // A segment file that is part of the log, and where in it each live entry stands. The file is open
 // only while the segment is the one written to: a log may have more segments than a process may
-// have files open. Who reads one opens it (SegmentOpening).
+// have files open. A reader opens the file itself (SegmentOpening).
 // Threading: the log's lock, but for Path, which may be read at any time, and File and Seal, which
 // are the writer's. Failure: File of a sealed segment is a defect.
 namespace PgRaft.Consensus.Storage;

@@ -16,7 +16,7 @@ public sealed partial class SegmentedLog
     /// <param name="kind">What the payload is.</param>
     /// <param name="payload">Copied. At most <see cref="LogOptions.MaxPayloadBytes"/>.</param>
     /// <param name="gathers">It need not be written before <see cref="WriteGathered"/> is called or
-    /// somebody waits for it.</param>
+    /// a caller waits for it.</param>
     /// <returns>The entry's index.</returns>
     /// <exception cref="InvariantViolatedException">The term goes back.</exception>
     /// <exception cref="PgraftException">Storage has failed, or the log is closed;
@@ -35,7 +35,7 @@ public sealed partial class SegmentedLog
             Invariants.TermsInOrder(index, term, _terms.TermAt(_lastIndex));
 
             // Before it shows at the end of the log: WriteGathered looks without the lock, and
-            // whoever has seen the entry must find that it gathers.
+            // a thread that has seen the entry must find that it gathers.
             _gathersFrom = gathers ? Math.Min(_gathersFrom, index) : NothingGathers;
             AddLast(new LogRecord(index, term, kind, copy));
             wasIdle = !gathers && TakeIdle();

@@ -1,5 +1,5 @@
-// Work of others on the thread that writes: whoever appends there and waits for it writes and syncs
-// by itself, and no thread is woken in between. A follower takes its leader's entries so.
+// Work of others on the thread that writes: a caller that appends there and waits for it writes and
+// syncs by itself, and no thread is woken in between. A follower takes its leader's entries so.
 //
 // Threading: the writer runs calls between two batches, in order. What a call waits for it writes
 // at once, unless it is part of a batch's end itself. Failure: calls are run in any case, those

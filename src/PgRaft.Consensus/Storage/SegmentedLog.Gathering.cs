@@ -2,8 +2,8 @@
 // sync several times a round, each time for the few that came during the last sync, and none of
 // them can be committed before the next round has carried it to the followers.
 //
-// Why it is hard: a gathered entry is on no disk, and nobody may wait for it in vain. So whatever
-// else is written takes it along, whoever waits for it has it written, and so has closing.
+// Why it is hard: a gathered entry is on no disk, and no caller may wait for it in vain. So
+// whatever else is written takes it along, and waiting for it or closing the log writes it.
 //
 // Threading: as Append. Failure: none of its own.
 namespace PgRaft.Consensus.Storage;

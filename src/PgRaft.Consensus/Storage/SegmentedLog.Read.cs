@@ -3,8 +3,8 @@
 // Threading: the place of an entry is looked up under _gate, the disk is opened and read outside
 // it. A segment that is deleted meanwhile reads as compacted, or is read if it is open already.
 // Failure: a record that fails its checksum is damage. A file that cannot be opened fails the call;
-// who cannot go on without the entry ends the node. A want of descriptors or memory is no damage
-// (StorageErrors.IsShortage): who can wait tries again.
+// a caller that cannot go on without the entry ends the node. A lack of descriptors or memory is no
+// damage (StorageErrors.IsShortage): one that can wait tries again.
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Storage;

@@ -145,8 +145,8 @@ public sealed partial class SegmentedLog
         return _nextToWrite <= _lastIndex && _nextToWrite < _gathersFrom ? TakeBatch() : null;
     }
 
-    // Called with _gate held by who made work. Whether the writer sleeps; the caller then wakes it,
-    // after leaving the lock, for which the writer would wait at once.
+    // Called with _gate held by the thread that queued work. Whether the writer sleeps; the caller
+    // then wakes it, after leaving the lock, for which the writer would wait at once.
     private bool TakeIdle()
     {
         bool wasIdle = _isIdle;

@@ -210,7 +210,7 @@ public sealed partial class SegmentedLog : IDisposable
     /// <summary>As <see cref="Reset"/>, unless the last entry of the snapshot is here and on disk:
     /// what follows it is then kept.</summary>
     /// <returns>Whether every entry was dropped. It is decided at one moment: what follows an entry
-    /// that agrees is not dropped once somebody has waited for it.</returns>
+    /// that agrees is not dropped once a caller has waited for it.</returns>
     /// <param name="baseIndex">As of <see cref="Reset"/>.</param>
     /// <param name="baseTerm">As of <see cref="Reset"/>.</param>
     /// <exception cref="InvariantViolatedException">As of <see cref="Reset"/>.</exception>

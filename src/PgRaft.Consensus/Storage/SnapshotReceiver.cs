@@ -30,7 +30,7 @@ public sealed class SnapshotReceiver : IDisposable
     /// <summary>Bytes received; the offset the next piece must have.</summary>
     public long ReceivedBytes => _file.Length;
 
-    /// <summary>Whether <see cref="CommitReceived"/> has thrown for want of room, of a descriptor
+    /// <summary>Whether <see cref="CommitReceived"/> has thrown for lack of room, of a descriptor
     /// or of memory, before the file had its name.</summary>
     public bool IsGivenUp { get; private set; }
 

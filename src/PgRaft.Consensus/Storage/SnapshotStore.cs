@@ -100,8 +100,8 @@ public sealed class SnapshotStore
     /// <param name="configurationIndex">Index of the configuration in force there.</param>
     /// <param name="configuration">That configuration; copied. At most 1 MiB.</param>
     /// <param name="dataVersion">Data version of the content to come; 0 = not said.</param>
-    /// <param name="token">Cancelled, what is written no longer rests in between, for who is to end
-    /// it soon.</param>
+    /// <param name="token">Once cancelled, writing no longer pauses, so that the caller can end it
+    /// soon.</param>
     /// <exception cref="PgraftException"><see cref="StatusCode.IoError"/>,
     /// <see cref="StatusCode.DiskFull"/>.</exception>
     public SnapshotWriter CreateWriter(
@@ -163,7 +163,7 @@ public sealed class SnapshotStore
     public bool Covers(long index) =>
         Current is { } current && current.Index >= index && !IsDistrusted(current);
 
-    /// <summary>Whether the current snapshot is to be replaced.</summary>
+    /// <summary>Whether the current snapshot must be replaced.</summary>
     public bool NeedsReplacing => Current is { } current && IsDistrusted(current);
 
     /// <summary>The file of a snapshot cannot be read any more: one that covers as much may take

@@ -67,7 +67,7 @@ internal static class StorageErrors
             HResult: ErrnoNoMemory or ErrnoNoFileEntry or ErrnoNoDescriptor,
         };
 
-    // Whether what was to be written may be given up for now, while nothing depends on it yet.
+    // Whether the write may be given up for now, while nothing depends on it yet.
     internal static bool IsResourceExhausted(PgraftException failure) =>
         failure.Code == StatusCode.DiskFull || IsShortage(failure);
 
@@ -116,7 +116,7 @@ internal static class StorageErrors
     internal static PgraftException Again(PgraftException first) =>
         new(first.Code, first.Message, first.Detail, first.Hint, first);
 
-    // Whether it is such a second exception: who owned the first has reported it.
+    // Whether it is such a second exception: the owner of the first has reported it.
     internal static bool IsRepeated(Exception? failure) =>
         failure is PgraftException { InnerException: PgraftException };
 }

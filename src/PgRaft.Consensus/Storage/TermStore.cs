@@ -45,7 +45,7 @@ public sealed class TermStore
     public int VotedFor => Volatile.Read(ref _votedFor);
 
     /// <summary>For how long after a leader's sign of life this voter has last promised to vote for
-    /// nobody else, in milliseconds; 0 = not said yet.</summary>
+    /// no other node, in milliseconds; 0 = not said yet.</summary>
     public int VoteLockoutMs => Volatile.Read(ref _lockoutMs);
 
     /// <summary>How long the disk has had the newest term or vote in hand, in milliseconds; 0 when

@@ -12,8 +12,8 @@ namespace PgRaft.Consensus.Transport;
 /// <param name="Kind">What the connection is for.</param>
 /// <param name="ClusterId">pgraft.cluster_id.</param>
 /// <param name="ClusterIncarnation">Founding the node belongs to; 0 = none yet.</param>
-/// <param name="NodeId">Who speaks.</param>
-/// <param name="TargetId">Whom it means to reach.</param>
+/// <param name="NodeId">The sender.</param>
+/// <param name="TargetId">The node it means to reach.</param>
 /// <param name="ElectionTimeoutMs">Its lower election timeout: how long it refuses votes after it
 /// has heard a leader.</param>
 /// <param name="Version">Its pgraft version, for people.</param>
@@ -48,11 +48,11 @@ internal sealed record Hello(
     /// <summary>Random id of its data_dir; empty = it did not say.</summary>
     public Guid DataDir { get; init; }
 
-    /// <summary>Id of the data_dir that whom it speaks to had when they first met; empty = they
-    /// never did.</summary>
+    /// <summary>Id of the data_dir that the receiver had when they first met; empty = they never
+    /// did.</summary>
     public Guid ExpectedDataDirId { get; init; }
 
-    /// <summary>Whether it is about to add whom it speaks to.</summary>
+    /// <summary>Whether it is about to add the receiver.</summary>
     public bool IsInvitation { get; init; }
 
     /// <summary>Reads a hello.</summary>
@@ -102,7 +102,7 @@ internal sealed record Hello(
     /// </summary>
     public string? Refusal(Hello mine) => IdentityRefusal(mine) ?? VersionRefusal(mine);
 
-    /// <summary>As <see cref="Refusal"/>, for who the node is.</summary>
+    /// <summary>As <see cref="Refusal"/>, for the node's identity.</summary>
     public string? IdentityRefusal(Hello mine)
     {
         if (ClusterId != mine.ClusterId)

@@ -1,6 +1,6 @@
 // The addresses of a host. Asking a name server cannot be cancelled, and takes as long as the C
-// library likes, half a minute if no server answers: it goes on in a thread of its own, and whoever
-// asks again meanwhile waits for the same answer.
+// library likes, half a minute if no server answers: it goes on in a thread of its own, and a
+// caller that asks again meanwhile waits for the same answer.
 //
 // Why it is hard: members must find one another when the name server is what has failed. What it
 // said last is therefore kept, and used when it says nothing better soon.
@@ -24,7 +24,7 @@ public sealed class HostLookup(string host, Func<string, IPAddress[]>? resolve =
 
     /// <summary>The addresses of the host, at least one; those of before if there is no answer
     /// within a second.</summary>
-    /// <exception cref="SocketException">It has none, or nobody knows.</exception>
+    /// <exception cref="SocketException">It has none, or the lookup failed.</exception>
     public async Task<IPAddress[]> FindAsync(CancellationToken token)
     {
         if (IPAddress.TryParse(host, out var address))

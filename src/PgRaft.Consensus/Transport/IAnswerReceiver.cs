@@ -1,6 +1,6 @@
-// What becomes of a request, for whom a task would cost more than the answer.
+// What becomes of a request, for callers to which a task would cost more than the answer.
 // Threading: called by the thread that reads the connection, which serves others as well, or by
-// whoever finds it broken. Failure: what an answer throws breaks the connection.
+// the thread that finds it broken. Failure: what an answer throws breaks the connection.
 namespace PgRaft.Consensus.Transport;
 
 /// <summary>Told of the end of one request: one of the two, once.</summary>

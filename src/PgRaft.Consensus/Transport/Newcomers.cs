@@ -1,6 +1,6 @@
-// Connections of which nobody knows yet whose they are. There may be so many; one more is the end
-// of the oldest, for a member has said who it is long before a stranger's silence is over.
-// Threading: any thread. Failure: none; whoever reads from the oldest finds it closed.
+// Connections whose peer is not identified yet. There may be so many; one more is the end of the
+// oldest, for a member has said who it is long before a stranger's silence is over.
+// Threading: any thread. Failure: none; the reader of the oldest finds it closed.
 using System.Net.Sockets;
 
 namespace PgRaft.Consensus.Transport;

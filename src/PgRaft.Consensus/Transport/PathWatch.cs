@@ -28,7 +28,7 @@ internal sealed class PathWatch(Socket socket)
     private long _lookedAt = Stopwatch.GetTimestamp();
 
     /// <summary>Looks, unless it has just been done. To be called several times within the time
-    /// in which a loss is to be found, while an answer is waited for.</summary>
+    /// in which a loss must be detected, while an answer is waited for.</summary>
     public PathState Look(TimeSpan time)
     {
         long before = Volatile.Read(ref _lookedAt);

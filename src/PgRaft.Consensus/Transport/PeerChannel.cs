@@ -56,7 +56,7 @@ internal sealed class PeerChannel : IAsyncDisposable
     /// <param name="meters">Told of the bytes that pass.</param>
     /// <param name="heard">Told what the other side says of itself.</param>
     /// <param name="lookup">Finds the target's addresses.</param>
-    /// <param name="security">With whom it may go on.</param>
+    /// <param name="security">Decides which connections are accepted.</param>
     public PeerChannel(
         MemberAddress target, Func<Hello> hello, ConnectionHealth health, NodeMeters meters,
         Action<Hello>? heard = null, HostLookup? lookup = null, PeerSecurity? security = null)
@@ -165,10 +165,10 @@ internal sealed class PeerChannel : IAsyncDisposable
     }
 
     /// <summary>The peer was heard over another connection. If what was sent over this one has not
-    /// arrived for most of a time, it leads nowhere and is closed: whoever waits for an answer can
-    /// ask again on a new one.</summary>
-    /// <param name="time">Within which it is to be found. The peer must be heard several times in
-    /// it.</param>
+    /// arrived for most of a time, it leads nowhere and is closed: a caller that waits for an
+    /// answer can ask again on a new one.</summary>
+    /// <param name="time">Within which that must be detected. The peer must be heard several times
+    /// in it.</param>
     public void HeardElsewhere(TimeSpan time)
     {
         if (Volatile.Read(ref _calls) == 0 || _current is not { IsBroken: false } connection)
@@ -221,7 +221,7 @@ internal sealed class PeerChannel : IAsyncDisposable
             await connection.DisposeAsync().ConfigureAwait(false);
         }
 
-        // It ends at once, and nobody may have taken what it has made.
+        // It ends at once, and may leave a connection that no caller has taken.
         if (dial is not null)
         {
             await ((Task)dial).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

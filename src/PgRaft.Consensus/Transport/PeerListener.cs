@@ -1,4 +1,4 @@
-// The called side: the Raft port. Greets whoever connects, then hands its requests on.
+// The called side: the Raft port. Greets each caller, then hands its requests on.
 //
 // Anything may arrive here: port scanners, other software, half-open connections. Until a valid
 // hello has been read a connection may cost 1 kB (with TLS some 50) and ten seconds, and there may
@@ -64,13 +64,13 @@ internal sealed partial class PeerListener : IAsyncDisposable
     /// <summary>Told of the bytes that pass.</summary>
     public NodeMeters Meters { get; init; } = new();
 
-    /// <summary>Who is called here.</summary>
+    /// <summary>This node's id.</summary>
     public required int OwnId { get; init; }
 
     /// <summary>Finds the addresses to bind; null is the system's way.</summary>
     public HostLookup? Lookup { get; init; }
 
-    /// <summary>With whom a connection may go on.</summary>
+    /// <summary>Decides which connections are accepted.</summary>
     public PeerSecurity Security { get; init; } = PeerSecurity.None;
 
     /// <summary>An address that it listens on and this machine has no more; null = none.</summary>
@@ -283,7 +283,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
         }
     }
 
-    // Null when whoever connected left without a word.
+    // Null when the caller left without a word.
     private static async Task<Hello?> ReadHelloAsync(FrameStream frames, CancellationToken token)
     {
         Frame? first;
@@ -373,8 +373,9 @@ internal sealed partial class PeerListener : IAsyncDisposable
         }
     }
 
-    // Whoever is refused one request may have others under way that are not: a leader that has its
-    // own removal forwarded goes on reading meanwhile, and the answer is lost with the connection.
+    // A peer that is refused one request may have others under way that are not: a leader that has
+    // its own removal forwarded goes on reading meanwhile, and the answer is lost with the
+    // connection.
     private static async Task LetOthersEndAsync(SemaphoreSlim? turns, CancellationToken token)
     {
         if (turns is null)

@@ -11,8 +11,8 @@ internal sealed class PeerUnavailableException(
     /// <summary>Whether the request may have reached the peer.</summary>
     public bool RequestLeft { get; } = requestLeft;
 
-    /// <summary>Whether the peer, or whoever is at its address, answered the hello by a refusal:
-    /// trying again is of no use before somebody has changed something.</summary>
+    /// <summary>Whether the peer, or another node at its address, answered the hello by a refusal:
+    /// trying again is of no use before an operator has changed something.</summary>
     public bool IsRefusal { get; } = inner is PeerRefusedException;
 
     /// <summary>Whether it is a refusal by, or of, the node that was looked for, because the two

@@ -1,7 +1,7 @@
 // Says once that a member is refused for its version, and once that it is accepted again: it knocks
 // many times a second, for as long as it is not fixed.
 //
-// Whoever imitates hellos can make this write, but not much: a line a second.
+// A client that imitates hellos can make this write, but not much: a line a second.
 // Threading: any thread. Failure: none.
 using Microsoft.Extensions.Logging;
 

@@ -8,16 +8,17 @@
 //   proof    HMAC-SHA256(secret, word | called node's id (4) | caller's | called's challenge)
 //
 // Why it is hard: neither end may help the other to a proof. The words for the two ends differ, so
-// that what one has said is of no use when sent back to it. The proof names who is called: whoever
-// has got the address of a dead member could otherwise pass everything on to a live one.
+// that what one has said is of no use when sent back to it. The proof names the called node: an
+// attacker that has got the address of a dead member could otherwise pass everything on to a live
+// one.
 //
 // The same secret may be saved with other line ends or in UTF-16 (SavedText), so members compare
 // its text. Release 1.0 compares the bytes of the file: with its members, so do we. A caller that
 // compares the text marks its challenge, whose last 8 bytes then follow from the others; to release
 // 1.0 they look random.
 //
-// It says who may connect. Against whoever can change what passes on the way only TLS helps.
-// Threading: immutable. Failure: whoever cannot prove it is refused, with a reason for the log.
+// It says who may connect. Against an attacker that can alter the traffic, only TLS helps.
+// Threading: immutable. Failure: a peer that cannot prove it is refused, with a reason for the log.
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
@@ -26,7 +27,7 @@ using PgRaft.Core;
 
 namespace PgRaft.Consensus.Transport.Security;
 
-/// <summary>What every member of a cluster knows, and nobody else.</summary>
+/// <summary>The secret that only the members of a cluster share.</summary>
 internal sealed class ClusterSecret
 {
     /// <summary>Fewer bytes could be guessed from one connection that was listened to.</summary>
@@ -87,7 +88,7 @@ internal sealed class ClusterSecret
 
     /// <summary>Proves it to the node that was called, which has to prove it first.</summary>
     /// <param name="stream">The connection.</param>
-    /// <param name="calledId">Whom this node means to reach.</param>
+    /// <param name="calledId">The node that this one means to reach.</param>
     /// <param name="token">Ends the waiting.</param>
     /// <exception cref="PeerRefusedException">It did not.</exception>
     /// <exception cref="IOException">The connection broke.</exception>

@@ -9,7 +9,7 @@ using PgRaft.Core;
 
 namespace PgRaft.Consensus.Transport.Security;
 
-/// <summary>Decides with whom a connection may go on.</summary>
+/// <summary>Decides which connections are accepted.</summary>
 internal sealed partial class PeerSecurity : IDisposable
 {
     private readonly ClusterSecret? _secret;
@@ -25,7 +25,7 @@ internal sealed partial class PeerSecurity : IDisposable
         _self = self;
     }
 
-    /// <summary>Everybody may, and everybody on the way can listen.</summary>
+    /// <summary>Any peer is accepted, and the traffic can be read on the way.</summary>
     public static PeerSecurity None { get; } = new(null, null, new MemberAddress(0, "", 0));
 
     /// <summary>This node's certificate and its authority, and those that other members presented

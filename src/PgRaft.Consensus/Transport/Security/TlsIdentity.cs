@@ -2,7 +2,7 @@
 // cluster's authority has signed; that of the node that was called must also be for the address at
 // which it was called.
 //
-// Threading: immutable; whoever connects uses the one that is current then. Failure: files that are
+// Threading: immutable; a new connection uses the one that is current then. Failure: files that are
 // no certificates are named; a certificate that is not accepted ends its connection, with the
 // reason.
 using System.Net.Security;
@@ -31,7 +31,7 @@ internal sealed class TlsIdentity
 
     /// <summary>Reads the files.</summary>
     /// <param name="files">Where they are.</param>
-    /// <param name="self">For whom the certificate is.</param>
+    /// <param name="self">The member that the certificate is for.</param>
     /// <exception cref="PgRaft.Core.PgraftException"><see cref="PgRaft.Core.StatusCode.IoError"/>:
     /// one cannot be read. <see cref="PgRaft.Core.StatusCode.BadArgument"/>: it is not what it
     /// should be.</exception>
@@ -109,8 +109,8 @@ internal sealed class TlsIdentity
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {
-            // Who expects no TLS takes it for garbage, and closes. And whatever else a library of
-            // cryptography throws is the end of this connection only.
+            // A peer that expects no TLS takes it for garbage, and closes. And whatever else a
+            // library of cryptography throws is the end of this connection only.
             await tls.DisposeAsync().ConfigureAwait(false);
             throw new IOException($"TLS: {e.Message} Is pgraft.tls_enabled on at both ends?", e);
         }
