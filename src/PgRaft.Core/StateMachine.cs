@@ -11,6 +11,7 @@
 // nothing more is applied or copied.
 using System.Globalization;
 
+using PgRaft.Core.Collections;
 using PgRaft.Core.Commands;
 using PgRaft.Core.Failover;
 using PgRaft.Core.Kv;
@@ -122,6 +123,17 @@ public sealed class StateMachine
 
         _gate.Enter();
         return new Batch(this);
+    }
+
+    /// <summary>Makes it faster to apply these commands next; changes nothing.</summary>
+    /// <param name="commands">Any bytes.</param>
+    public void Prefetch(IEnumerable<ReadOnlyMemory<byte>> commands)
+    {
+        var root = Kv.Map.Root;
+        foreach (var keys in commands.Select(KeyOf).Chunk(KeyMapPrefetch.MaxKeys))
+        {
+            _ = KeyMapPrefetch.Load(root, keys);
+        }
     }
 
     /// <summary>Applies one committed command and makes its effect visible to readers.</summary>
@@ -385,6 +397,12 @@ public sealed class StateMachine
             throw new InvalidOperationException("A change was broken off.");
         }
     }
+
+    private static ReadOnlyMemory<byte> KeyOf(ReadOnlyMemory<byte> bytes) =>
+        Command.TryDecode(bytes.Span, out var command) == CommandDecodeStatus.Ok
+        && bytes.Span.Overlaps(command.Key, out int start)
+            ? bytes.Slice(start, command.Key.Length)
+            : default;
 
     private static string EntryAt(long index) =>
         string.Create(CultureInfo.InvariantCulture, $"log entry {index}");

@@ -24,6 +24,29 @@ public class StateMachineTests
             (entry.CreateRevision, entry.ModRevision, entry.Version, entry.LeaseId));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(1000)]
+    public void A_prefetch_takes_any_bytes_and_changes_nothing(int keys)
+    {
+        for (int i = 0; i < keys; i++)
+        {
+            _machine.Put($"k{i}", "v");
+        }
+
+        _machine.Delete("k0");
+        var before = _machine.Kv;
+        byte[] put = CommandEncoder.KvPut("k1"u8, "v"u8);
+
+        _machine.Prefetch([
+            .. Enumerable.Range(0, put.Length + 1).Select(length => put.AsMemory(0, length)),
+            CommandEncoder.KvDelete("k0"u8), CommandEncoder.KvDelete("absent"u8),
+            CommandEncoder.KvCompact(1)]);
+
+        Assert.Same(before, _machine.Kv);
+    }
+
     [Fact]
     public void Delete_takes_a_revision_only_if_the_key_was_alive()
     {

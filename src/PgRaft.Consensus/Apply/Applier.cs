@@ -329,6 +329,11 @@ internal sealed partial class Applier : IAsyncDisposable
     {
         long began = Stopwatch.GetTimestamp();
         (_lastIndex, _lastTerm) = (_appliedIndex, _stateMachine.AppliedTerm);
+        if (_batch.Count > 1)
+        {
+            _stateMachine.Prefetch(_batch.Select(static record => record.Payload));
+        }
+
         using (_stateMachine.BeginBatch())
         {
             _batch.ForEach(Apply);

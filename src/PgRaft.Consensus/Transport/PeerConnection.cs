@@ -205,7 +205,7 @@ internal sealed class PeerConnection : IAsyncDisposable
 
         Break(reason);
 
-        // Whoever could not make sense of an answer has none.
+        // A receiver that could not make sense of its answer has none.
         receiver?.Broke();
     }
 

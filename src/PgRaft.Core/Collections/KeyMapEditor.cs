@@ -49,6 +49,10 @@ internal sealed class KeyMapEditor(KeyMap map)
         return true;
     }
 
+    /// <summary>As <see cref="KeyMapPrefetch.Load"/>.</summary>
+    public void Prefetch(ReadOnlySpan<ReadOnlyMemory<byte>> keys) =>
+        _ = KeyMapPrefetch.Load(_root, keys);
+
     /// <summary>Ends the edit; the editor cannot be used after it.</summary>
     public KeyMap Freeze()
     {

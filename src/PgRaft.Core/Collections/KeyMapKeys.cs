@@ -70,6 +70,9 @@ internal sealed class KeyMapKeys(object owner)
         return ~low;
     }
 
+    /// <summary>Reads what a search reads, for <see cref="KeyMapPrefetch"/>.</summary>
+    public long Load() => Count + (long)(_heads[0] + _heads[KeyMapNode.Capacity / 2] + _heads[^1]);
+
     public void InsertAt(int index, byte[] key)
     {
         bool hasPrefix = Count > 0 && HasPrefix(key);

@@ -96,18 +96,35 @@ internal sealed class KvEditor(KvView view)
     /// <param name="keys">At least the keys with history superseded up to it.</param>
     public void Compact(long revision, IEnumerable<byte[]> keys)
     {
-        foreach (byte[] key in keys)
+        var chunks = keys.Select(static key => new ReadOnlyMemory<byte>(key))
+            .Chunk(KeyMapPrefetch.MaxKeys);
+        foreach (var chunk in chunks)
         {
-            if (!_map.TryEdit(key, out var place))
-                continue;
-            var kept = place.Newest.Compact(revision);
-            if (kept is null)
-                _map.Remove(key);
-            else
-                place.Newest = kept;
+            _map.Prefetch(chunk);
+            foreach (var key in chunk)
+            {
+                Compact(revision, key.Span);
+            }
         }
 
         _stats = _stats with { CompactedRevision = revision };
+    }
+
+    private void Compact(long revision, ReadOnlySpan<byte> key)
+    {
+        if (!_map.TryEdit(key, out var place))
+        {
+            return;
+        }
+
+        if (place.Newest.Compact(revision) is { } kept)
+        {
+            place.Newest = kept;
+        }
+        else
+        {
+            _map.Remove(key);
+        }
     }
 
     private void NoteSuperseded(byte[] key, KeyVersion by)
