@@ -45,8 +45,7 @@ public sealed class RemainingMajorityTests
     {
         await using var network = new FaultyNetwork();
         await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
-        var leader = await PatientLeaderAsync(cluster);
-        network.Isolate(2, [1, 2, 3]);
+        var leader = await LeaderWithoutNode2Async(cluster, network);
         using var cancel = new CancellationTokenSource();
         var removal = await RemoveUntilItWaitsAsync(cluster, ofItself, cancel.Token);
 
@@ -75,8 +74,7 @@ public sealed class RemainingMajorityTests
     {
         await using var network = new FaultyNetwork();
         await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
-        var leader = await PatientLeaderAsync(cluster);
-        network.Isolate(2, [1, 2, 3]);
+        var leader = await LeaderWithoutNode2Async(cluster, network);
         var removal = await RemoveUntilItWaitsAsync(cluster, ofItself, TestCluster.Limit);
 
         await leader.Node.Engine.StepDownAsync(CancellationToken.None);
@@ -166,6 +164,18 @@ public sealed class RemainingMajorityTests
         await cluster.StartAllAsync();
         await MoveTests.TransferAsync(cluster, await cluster.LeaderAsync(), cluster[1]);
         return cluster[1];
+    }
+
+    // Node 2 is cut off before the term begins: an answer of it that was still on its way would
+    // count as a sign of life.
+    private static async Task<TestNode> LeaderWithoutNode2Async(
+        TestCluster cluster, FaultyNetwork network)
+    {
+        var leader = await PatientLeaderAsync(cluster);
+        await MoveTests.TransferAsync(cluster, leader, cluster[3]);
+        network.Isolate(2, [1, 2, 3]);
+        await MoveTests.TransferAsync(cluster, cluster[3], leader);
+        return leader;
     }
 
     // Of node 3 or of the leader itself, until it waits for node 2.
