@@ -67,5 +67,7 @@ internal sealed class KeyMapCursor
             _path[level - 1] = _path[level].Child(_index[level]);
             _index[level - 1] = 0;
         }
+
+        _ = KeyMapPrefetch.LoadLeaf(_path[0]);
     }
 }

@@ -1,4 +1,4 @@
-// Brings into the processor's cache what the searches for some keys are about to read.
+// Brings into the processor's cache what the searches for some keys, or a walk, are about to read.
 //
 // Why: a search misses the cache about ten times, and each miss must end before the next address is
 // known. Here the keys go down the tree side by side, a level at a time, in loops so short that the
@@ -35,6 +35,27 @@ internal static class KeyMapPrefetch
         }
 
         return sum + LoadVersions(items);
+    }
+
+    /// <summary>The same for a walk over the keys and versions of a leaf.</summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    public static long LoadLeaf(KeyMapNode leaf)
+    {
+        long sum = 0;
+        for (int i = 0; i < leaf.Count; i++)
+        {
+            sum += leaf.Keys[i].Length;
+        }
+
+        ReadOnlySpan<object?> versions = leaf.Items[..leaf.Count];
+        sum += LoadVersions(versions);
+        foreach (object? item in versions)
+        {
+            var previous = ((KeyVersion)item!).Previous;
+            sum += (previous?.Value?.Length ?? 0) + (previous?.Previous?.ModRevision ?? 0);
+        }
+
+        return sum;
     }
 
     // One read for each 64 bytes.

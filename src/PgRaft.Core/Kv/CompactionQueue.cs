@@ -10,6 +10,7 @@ namespace PgRaft.Core.Kv;
 internal sealed class CompactionQueue
 {
     private const int TrimAbove = 1 << 16;
+    private const int UsualKeys = 2048;
     private readonly Queue<(long Revision, byte[] Key, long Bytes)> _superseded = new();
     private long _bytes;
 
@@ -70,7 +71,8 @@ internal sealed class CompactionQueue
     {
         // Stored key arrays are shared, so reference equality finds nearly all repeats; a key that
         // was dropped and came back appears twice, which costs a lookup.
-        var keys = new HashSet<byte[]>(ReferenceEqualityComparer.Instance);
+        var keys = new HashSet<byte[]>(
+            CountUpTo(revision, UsualKeys), ReferenceEqualityComparer.Instance);
         foreach (var (superseded, key, _) in _superseded)
         {
             if (superseded > revision)
@@ -90,5 +92,22 @@ internal sealed class CompactionQueue
         Volatile.Write(ref _bytes, left);
         if (before - _superseded.Count > TrimAbove)
             _superseded.TrimExcess();
+    }
+
+    // Looking at each key brings it into the cache: in this loop the misses overlap.
+    private int CountUpTo(long revision, int most)
+    {
+        int count = 0;
+        foreach (var (superseded, key, _) in _superseded)
+        {
+            if (superseded > revision || count == most)
+            {
+                break;
+            }
+
+            count += Math.Min(key.Length, 1);
+        }
+
+        return count;
     }
 }
