@@ -29,14 +29,10 @@ internal sealed partial class EngineLog
 
         try
         {
-            if (!IsOpen(term))
-            {
-                return null;
-            }
-
-            _ledTerm = term;
-            long index = _log.Append(term, EntryKind.Command, command, Gathers());
-            return _applier.Proposals.Add(index, term);
+            return IsOpen(term)
+                ? _applier.Proposals.Add(
+                    AppendOwn(term, EntryKind.Command, command, Gathers()), term)
+                : null;
         }
         finally
         {
@@ -120,9 +116,10 @@ internal sealed partial class EngineLog
     private bool IsOpen(long term) => _terms.Term == term && _closedTerm != term;
 
     // As the leader of the term, with _gate held.
-    private long AppendOwn(long term, EntryKind kind, ReadOnlySpan<byte> payload)
+    private long AppendOwn(
+        long term, EntryKind kind, ReadOnlySpan<byte> payload, bool gathers = false)
     {
         _ledTerm = term;
-        return _log.Append(term, kind, payload);
+        return _log.Append(term, kind, payload, gathers);
     }
 }

@@ -24,8 +24,11 @@ internal sealed class ConsensusLoop : IDisposable
     private readonly EngineLog _log;
     private readonly TimeProvider _clock;
     private readonly NodeMeters _meters;
-    private readonly ITimer _timer;
+    private readonly KernelTimer _timer;
+
+    // When the next tick is due, and the time that the timer is set to; 0 = never.
     private long _wakeAt;
+    private long _timerAt;
     private volatile ConsensusView _view;
     private volatile bool _writersAreMany;
     private volatile bool _hasUnannouncedContact;
@@ -42,9 +45,7 @@ internal sealed class ConsensusLoop : IDisposable
         _log = log;
         _clock = clock;
         _meters = meters;
-        _timer = clock.CreateTimer(
-            static loop => ((ConsensusLoop)loop!).OnTimer(), this, Timeout.InfiniteTimeSpan,
-            Timeout.InfiniteTimeSpan);
+        _timer = new KernelTimer(OnTimer);
     }
 
     /// <summary>Raised when there is a new view; must not block.</summary>
@@ -91,7 +92,7 @@ internal sealed class ConsensusLoop : IDisposable
             _writersAreMany = _state.Replicator?.WritersAreMany == true;
             (term, links) = (_view.WonTerm, _state.Links);
             _reads.ConfirmedSince(todo.ConfirmedSince);
-            ArmTimer(todo.WakeAt, now);
+            SetTimer(todo.WakeAt, now);
         }
 
         // A client waits for the commit and members for their messages; watchers come last.
@@ -175,19 +176,21 @@ internal sealed class ConsensusLoop : IDisposable
     {
         lock (_gate)
         {
-            _wakeAt = 0;
+            (_wakeAt, _timerAt) = (0, 0);
         }
 
         Post(new TimePassed());
     }
 
-    // With _gate held.
-    private void ArmTimer(long at, long now)
+    // With _gate held. A batch that has left needs no tick any more.
+    private void SetTimer(long wakeAt, long now)
     {
-        if (at != 0 && (_wakeAt == 0 || at < _wakeAt))
+        _wakeAt = Instructions.Earlier(_wakeAt, wakeAt);
+        long at = Instructions.Earlier(_wakeAt, _state.Replicator?.BatchDueAt ?? 0);
+        if (at != _timerAt)
         {
-            _wakeAt = at;
-            _timer.Change(_clock.GetElapsedTime(now, Math.Max(now, at)), Timeout.InfiniteTimeSpan);
+            _timerAt = at;
+            _timer.Set(at == 0 ? null : _clock.GetElapsedTime(now, at));
         }
     }
 

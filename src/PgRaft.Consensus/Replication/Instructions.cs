@@ -96,7 +96,11 @@ internal sealed class Instructions
     public void EndTerm(long laterTerm) => (EndsTerm, LaterTerm) = (true, laterTerm);
 
     /// <summary>The next tick is due at a time, or before.</summary>
-    public void Wake(long at) => WakeAt = WakeAt == 0 ? at : Math.Min(WakeAt, at);
+    public void Wake(long at) => WakeAt = Earlier(WakeAt, at);
+
+    /// <summary>Of two times, where 0 means never.</summary>
+    public static long Earlier(long one, long other) =>
+        one == 0 || (other != 0 && other < one) ? other : one;
 
     /// <summary>For the next step.</summary>
     public void Clear()

@@ -12,8 +12,7 @@ namespace PgRaft.Consensus.Replication;
 /// <summary>Decides when a batch begins.</summary>
 internal sealed class ReplicationBatcher(ReplicationSettings settings)
 {
-    /// <summary>Fewer writers are not worth a pause: the timer may end it a millisecond
-    /// late.</summary>
+    /// <summary>Fewer writers are not worth a pause, which may last a millisecond.</summary>
     public const int Many = 8;
 
     private long _beganAt;

@@ -65,6 +65,9 @@ internal sealed class Replicator
     /// <summary>Whether new entries are to wait for others before they are written.</summary>
     public bool WritersAreMany => _batcher.WritersAreMany;
 
+    /// <summary>When a <see cref="Tick"/> makes the waiting batch leave; 0 = none waits.</summary>
+    public long BatchDueAt => _batcher.WaitsUntil;
+
     /// <summary>Until when no other member can lead; 0 = no majority has answered.</summary>
     public long LeaseEnd { get; private set; }
 
@@ -137,10 +140,6 @@ internal sealed class Replicator
         {
             BeginBatch(now, todo);
         }
-        else
-        {
-            WakeForBatch(todo);
-        }
     }
 
     /// <summary>More of the log is on this node's disk.</summary>
@@ -170,8 +169,6 @@ internal sealed class Replicator
             _sentIndex = index;
             SendToAll(now, todo);
         }
-
-        WakeForBatch(todo);
     }
 
     /// <summary>A caller needs to know that this node still leads: each member is sent something,
@@ -286,14 +283,9 @@ internal sealed class Replicator
     /// <summary>Time has passed.</summary>
     public void Tick(long now, Instructions todo)
     {
-        if (_batcher.WaitsUntil != 0 && now >= _batcher.WaitsUntil)
+        if (BatchDueAt != 0 && now >= BatchDueAt)
         {
             BeginBatch(now, todo);
-        }
-        else if (_batcher.WaitsUntil != 0)
-        {
-            // A timer may go off early.
-            todo.Wake(_batcher.WaitsUntil + _settings.Millisecond);
         }
 
         int present = _voters.Contains(_selfId) ? 1 : 0;
@@ -323,8 +315,8 @@ internal sealed class Replicator
         member.Matched(index, isFar);
     }
 
-    // For its next heartbeat, whatever is under way now. A timer counts whole milliseconds: one for
-    // less would go off at once, again and again until then.
+    // For its next heartbeat, whatever is under way now. One that is overdue would make the timer
+    // go off again and again.
     private long WakeFor(Progress member, long now)
     {
         long due = member.SentAt + _settings.Heartbeat + 1;
@@ -451,14 +443,6 @@ internal sealed class Replicator
             }
 
             return near <= _voters.Count / 2;
-        }
-    }
-
-    private void WakeForBatch(Instructions todo)
-    {
-        if (_batcher.WaitsUntil != 0)
-        {
-            todo.Wake(_batcher.WaitsUntil);
         }
     }
 

@@ -1,9 +1,9 @@
 // The system calls that storage needs and the class library does not offer: fdatasync (fsync
 // also journals time stamps: a second write per batch), sync of a directory, a lock that no
-// environment variable turns off, an event that costs one call a side, whether a file is there with
-// an answer for "unknown", and for files that a client names: creating one that must not be there,
-// giving it a name that must not be there, and opening one that may be a pipe. Blittable arguments
-// only, so no unsafe code.
+// environment variable turns off, an event that costs one call a side and a timer that is waited
+// for like it, whether a file is there with an answer for "unknown", and for files that a client
+// names: creating one that must not be there, giving it a name that must not be there, and opening
+// one that may be a pipe. Blittable arguments only, so no unsafe code.
 // Threading: stateless. Failure: PgraftException naming the file.
 using System.Runtime.InteropServices;
 using System.Text;
@@ -32,6 +32,8 @@ internal static class Libc
     private const int LockNonBlocking = 4;
     private const int ErrnoInterrupted = 4;
     private const int ErrnoWouldBlock = 11;
+    private const int MonotonicClock = 1;
+    private const long NanosecondsPerSecond = 1_000_000_000;
 
     internal static void SyncData(SafeHandle file, string path)
     {
@@ -146,14 +148,37 @@ internal static class Libc
         }
     }
 
-    // Returns once the event was set since the last call; or earlier, when a signal arrived.
-    internal static void WaitEvent(SafeHandle descriptor)
+    // Returns once the event was set, or the timer has expired, since the last call. False when a
+    // signal arrived before that.
+    internal static bool WaitEvent(SafeHandle descriptor)
     {
         ulong count = 0;
         if (read(descriptor, ref count, sizeof(ulong)) < 0
             && Marshal.GetLastPInvokeError() != ErrnoInterrupted)
         {
             throw Error("read", "eventfd");
+        }
+
+        return count > 0;
+    }
+
+    internal static SafeFileHandle NewTimer()
+    {
+        int descriptor = timerfd_create(MonotonicClock, OpenCloseOnExec);
+        return descriptor >= 0
+            ? new SafeFileHandle(descriptor, ownsHandle: true)
+            : throw Error("create", "timerfd");
+    }
+
+    // It expires once, so long from now; 0 = never.
+    internal static void SetTimer(SafeHandle descriptor, long nanoseconds)
+    {
+        // struct itimerspec: the interval and the delay, each in seconds and nanoseconds.
+        var (seconds, rest) = Math.DivRem(nanoseconds, NanosecondsPerSecond);
+        Span<long> times = [0, 0, seconds, rest];
+        if (timerfd_settime(descriptor, 0, ref times[0], 0) != 0)
+        {
+            throw Error("set", "timerfd");
         }
     }
 
@@ -199,6 +224,13 @@ internal static class Libc
 
     [DllImport("libc", SetLastError = true)]
     private static extern int eventfd(uint value, int flags);
+
+    [DllImport("libc", SetLastError = true)]
+    private static extern int timerfd_create(int clock, int flags);
+
+    [DllImport("libc", SetLastError = true)]
+    private static extern int timerfd_settime(
+        SafeHandle descriptor, int flags, ref long times, nint oldTimes);
 
     [DllImport("libc", SetLastError = true)]
     private static extern nint read(SafeHandle descriptor, ref ulong value, nint bytes);

@@ -7,9 +7,6 @@ namespace PgRaft.Consensus.Storage;
 
 public sealed partial class SegmentedLog
 {
-    // Fewer are copied before another thread could wake.
-    private const int EarlyWakeRecords = 8;
-
     /// <summary>Adds an entry after the last. Returns at once; it is durable when
     /// <see cref="WaitDurableAsync"/> says so.</summary>
     /// <param name="term">Not less than the last entry's.</param>
@@ -52,7 +49,7 @@ public sealed partial class SegmentedLog
     /// disk the cut and the first new entry are one record, so no crash mixes old and new.
     /// </summary>
     /// <param name="records">Contiguous, terms not decreasing, starting no later than
-    /// <see cref="LastIndex"/> + 1. Payloads are copied.</param>
+    /// <see cref="LastIndex"/> + 1. Payloads are kept, and must never change.</param>
     /// <exception cref="ArgumentException">Not contiguous, or starting beyond the end.</exception>
     /// <exception cref="InvariantViolatedException">They contradict what the snapshot covers, or
     /// terms go back. Nothing was changed.</exception>
@@ -61,7 +58,6 @@ public sealed partial class SegmentedLog
     public void AppendRange(ReadOnlySpan<LogRecord> records)
     {
         RequireContiguous(records);
-        WakeEarly(records);
         bool wasIdle;
         lock (_gate)
         {
@@ -76,30 +72,11 @@ public sealed partial class SegmentedLog
             Invariants.TermsInOrder(first.Index, first.Term, _terms.TermAt(first.Index - 1));
             _gathersFrom = NothingGathers;
             CutFrom(first.Index);
-            var copies = new PayloadCopies(records);
             foreach (ref readonly LogRecord record in records)
             {
-                AddLast(record with { Payload = copies.Add(record.Payload.Span) });
+                AddLast(record);
             }
 
-            wasIdle = TakeIdle();
-        }
-
-        WakeIf(wasIdle);
-    }
-
-    // The writer takes as long to wake as a batch takes to copy. If it comes too early, it sleeps
-    // again and is woken once more.
-    private void WakeEarly(ReadOnlySpan<LogRecord> records)
-    {
-        if (records.Length < EarlyWakeRecords)
-        {
-            return;
-        }
-
-        bool wasIdle;
-        lock (_gate)
-        {
             wasIdle = TakeIdle();
         }
 

@@ -1,5 +1,5 @@
 // Runs work that takes a while on the processor on a thread of its own, one at a time, so that the
-// thread pool, on which heartbeats depend, stays free. Threading: any caller.
+// thread pool, on which elections depend, stays free. Threading: any caller.
 // Failure: the work's exception comes back to its caller; a cancelled wait never starts it.
 using PgRaft.Consensus;
 

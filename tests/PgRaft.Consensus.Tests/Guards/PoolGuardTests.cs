@@ -1,4 +1,4 @@
-// Nothing waits for a disk on the thread pool: it has one thread as a rule, and heartbeats need it.
+// Nothing waits for a disk on the thread pool: it has one thread as a rule, and elections need it.
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Tests.Storage;
 using Xunit;

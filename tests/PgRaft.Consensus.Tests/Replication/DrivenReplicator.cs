@@ -18,6 +18,7 @@ internal sealed class DrivenReplicator(FakeLog log, int heartbeatMs)
 
     private Configuration _voters = Configuration.Empty;
     private int _joiningId;
+    private long _wakeAt;
     private Replicator? _replicator;
 
     /// <summary>Times in ms.</summary>
@@ -27,7 +28,7 @@ internal sealed class DrivenReplicator(FakeLog log, int heartbeatMs)
     public long Now { get; set; } = Beginning;
 
     /// <summary>When the timer goes off; 0 = it is not armed.</summary>
-    public long WakeAt { get; private set; }
+    public long WakeAt => Instructions.Earlier(_wakeAt, _replicator?.BatchDueAt ?? 0);
 
     /// <summary>What the last step asks for.</summary>
     public Instructions Todo { get; } = new();
@@ -62,7 +63,7 @@ internal sealed class DrivenReplicator(FakeLog log, int heartbeatMs)
     public void Tick()
     {
         Now = Math.Max(Now, WakeAt);
-        WakeAt = 0;
+        _wakeAt = 0;
         Step(static (replicator, now, todo) => replicator.Tick(now, todo));
     }
 
@@ -70,9 +71,6 @@ internal sealed class DrivenReplicator(FakeLog log, int heartbeatMs)
     {
         Todo.Clear();
         step(Replicator, Now, Todo);
-        if (Todo.WakeAt != 0 && (WakeAt == 0 || Todo.WakeAt < WakeAt))
-        {
-            WakeAt = Todo.WakeAt;
-        }
+        _wakeAt = Instructions.Earlier(_wakeAt, Todo.WakeAt);
     }
 }

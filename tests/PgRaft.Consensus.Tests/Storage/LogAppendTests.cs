@@ -31,15 +31,13 @@ public class LogAppendTests
     }
 
     [Fact]
-    public void Payloads_are_copied()
+    public void A_proposers_payload_is_copied()
     {
         using var fixture = new LogFixture();
         byte[] mine = "one"u8.ToArray();
         fixture.Log.Append(1, EntryKind.Command, mine);
-        fixture.Log.AppendRange([new LogRecord(2, 1, EntryKind.Command, mine)]);
         Array.Clear(mine);
         Assert.Equal("one", fixture.Text(1));
-        Assert.Equal("one", fixture.Text(2));
     }
 
     [Fact]
@@ -229,8 +227,6 @@ public class LogAppendTests
         Assert.Equal([-1, 4, 4, 4, 7, 7, -1], terms);
     }
 
-    // The writer is woken before the entries are there: it must be woken again when it came too
-    // early, and it does when nothing is new.
     [Fact]
     public async Task A_batch_of_known_entries_does_not_lose_the_next_wake()
     {

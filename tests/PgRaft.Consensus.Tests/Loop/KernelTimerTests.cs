@@ -1,0 +1,60 @@
+// The consensus loop's timer calls back for the last time that was set, and for no other.
+// Threading: one timer a test. Failure: the deadline of a wait.
+using System.Diagnostics;
+using System.Threading.Channels;
+using PgRaft.Consensus.Loop;
+using PgRaft.Consensus.Tests.Cluster;
+using Xunit;
+
+namespace PgRaft.Consensus.Tests.Loop;
+
+public sealed class KernelTimerTests
+{
+    private readonly Channel<Thread> _calls = Channel.CreateUnbounded<Thread>();
+
+    [Theory]
+    [InlineData(-5)]
+    [InlineData(0)]
+    [InlineData(30)]
+    [InlineData(1030)]
+    public async Task It_expires_no_sooner_than_it_was_set_to(int delayMs)
+    {
+        using var timer = NewTimer();
+        var elapsed = Stopwatch.StartNew();
+
+        timer.Set(TimeSpan.FromMilliseconds(delayMs));
+
+        await _calls.Reader.ReadAsync(TestCluster.Limit);
+        Assert.InRange(elapsed.ElapsedMilliseconds, delayMs, long.MaxValue);
+    }
+
+    [Fact]
+    public async Task A_time_replaces_the_one_before()
+    {
+        using var timer = NewTimer();
+        timer.Set(TimeSpan.FromHours(1));
+        timer.Set(null);
+
+        timer.Set(TimeSpan.Zero);
+
+        await _calls.Reader.ReadAsync(TestCluster.Limit);
+        Assert.Equal(0, _calls.Reader.Count);
+    }
+
+    [Fact]
+    public async Task Its_thread_ends_with_it_and_calls_back_no_more()
+    {
+        var timer = NewTimer();
+        timer.Set(TimeSpan.Zero);
+        var thread = await _calls.Reader.ReadAsync(TestCluster.Limit);
+
+        timer.Dispose();
+
+        await TestCluster.UntilAsync(() => !thread.IsAlive);
+        timer.Set(TimeSpan.Zero);
+        timer.Dispose();
+        Assert.Equal(0, _calls.Reader.Count);
+    }
+
+    private KernelTimer NewTimer() => new(() => _calls.Writer.TryWrite(Thread.CurrentThread));
+}
