@@ -77,12 +77,28 @@ public sealed class ClusterInvariantTests
     {
         _invariants.HasCommitted(1, Entry(7, 5, "a"), 8);
         _invariants.HasCommitted(2, Entry(7, 5, "a"), 6);
-        _invariants.LeadsWithLog(2, 6, 1, _ => -1);
-        _invariants.LeadsWithLog(2, 7, 8, _ => -1);
-        _invariants.LeadsWithLog(2, 7, 1, _ => 5);
+        _invariants.LeadsWithLog(2, 6, () => 1, _ => -1);
+        _invariants.LeadsWithLog(2, 7, () => 8, _ => -1);
+        _invariants.LeadsWithLog(2, 7, () => 1, _ => 5);
         Holds();
-        _invariants.LeadsWithLog(2, 7, 1, _ => 4);
+        _invariants.LeadsWithLog(2, 7, () => 1, _ => 4);
         Breaks("leader completeness: node 2 leads term 7 with term 4 at entry 7");
+    }
+
+    // The moment that seed 290021 hit.
+    [Fact]
+    public void An_entry_that_is_compacted_while_it_is_looked_up_is_not_missing()
+    {
+        long firstIndex = 1;
+        _invariants.HasCommitted(1, Entry(7, 5, "a"), 6);
+        _invariants.LeadsWithLog(2, 7, () => firstIndex, index =>
+        {
+            firstIndex = index + 2;
+            return -1;
+        });
+        Holds();
+        _invariants.LeadsWithLog(2, 7, () => 7, _ => -1);
+        Breaks("leader completeness: node 2 leads term 7 with term -1 at entry 7");
     }
 
     [Fact]

@@ -188,21 +188,21 @@ internal sealed class ClusterInvariants
     /// </summary>
     /// <param name="nodeId">The leader.</param>
     /// <param name="term">The term it leads.</param>
-    /// <param name="firstIndex">First index its log still has.</param>
+    /// <param name="firstIndex">First index its log still has, which may grow meanwhile.</param>
     /// <param name="termAt">Term of an entry of its log; negative = not there.</param>
-    public void LeadsWithLog(int nodeId, long term, long firstIndex, Func<long, long> termAt)
+    public void LeadsWithLog(int nodeId, long term, Func<long> firstIndex, Func<long, long> termAt)
     {
         List<Committed> owed;
         lock (_gate)
         {
-            owed = [.. _committed.Values.Where(
-                c => c.SeenInTerm < term && c.Entry.Index >= firstIndex)];
+            owed = [.. _committed.Values.Where(c => c.SeenInTerm < term)];
         }
 
         foreach (var (entry, seenOn, seenInTerm) in owed)
         {
+            // In this order. What is compacted was in the log, or it would not have been applied.
             long found = termAt(entry.Index);
-            if (found != entry.Term)
+            if (found != entry.Term && entry.Index >= firstIndex())
             {
                 Broken($"leader completeness: node {nodeId} leads term {term} with term {found} at "
                     + $"entry {entry.Index}, which node {seenOn} had committed with term "

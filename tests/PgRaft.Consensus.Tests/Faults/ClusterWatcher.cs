@@ -129,14 +129,9 @@ internal sealed class ClusterWatcher : IAsyncDisposable
         if (_checkedLeaders.Add((nodeId, leaderTerm.Term)))
         {
             var log = node.Log.Records;
-            Invariants.LeadsWithLog(
-                nodeId, leaderTerm.Term, log.FirstIndex,
-                index => log.FirstIndex > index ? Seen(index) : log.TermAt(index));
+            Invariants.LeadsWithLog(nodeId, leaderTerm.Term, () => log.FirstIndex, log.TermAt);
         }
     }
-
-    // Compacted meanwhile: it was in the log, or it would not have been applied.
-    private long Seen(long index) => Invariants.CommittedEntries[index].Term;
 
     // What is on its disk: a vote counts from when it is durable.
     private void DetectCandidacy(TestNode member, int nodeId)
