@@ -8,6 +8,7 @@ using PgRaft.Consensus.Replication;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Tests.Storage;
+using PgRaft.Consensus.Transport;
 using Xunit;
 
 namespace PgRaft.Consensus.Tests.Guards;
@@ -93,6 +94,39 @@ public sealed class FollowingGuardTests
         release.Set();
         await waiting;
         Assert.Equal(term, node.Node.Log.Term);
+    }
+
+    // The engine asks whether it may campaign just after it has written the new term.
+    [Fact]
+    public async Task An_append_of_a_term_that_is_over_does_not_hold_back_a_candidate()
+    {
+        using var disk = new GatedIo();
+        await using var cluster = new TestCluster { ElectionTimeout = 60_000 };
+        cluster.Add(1).Io = disk;
+        await cluster[1].StartAsync(TestCluster.Limit);
+        var node = cluster[1].Node;
+        await using var leader = FakePeer.Call(cluster[1].Address, 2);
+        Assert.True(await FakePeer.InviteAsync(leader));
+        await leader.AppendAsync(2, 0, 0, LogFixture.Record(1, 1));
+        var request = new FrameWriter();
+        new AppendMessage(1, 1, 1, 0, [LogFixture.Record(2, 1)]).Write(request);
+        disk.Close();
+        var writing = node.Log.ObserveTermAsync(3);
+        await disk.SyncWaits.WaitAsync(TestCluster.Limit);
+
+        var append = node.Parts.Requests.HandleAsync(
+            FakePeer.HelloOf(2, 1),
+            new Frame(MessageType.Append, 1, request.Frame[FrameWriter.HeaderBytes..]),
+            new FrameWriter(), TestCluster.Limit);
+
+        // The append was on this thread before, until it had to wait for the term.
+        await node.Log.Records.OnWriter();
+        var seen = (append.IsCompleted, node.Parts.Member.Following.IsAppending);
+        disk.Open();
+        await Task.Yield();
+        await writing;
+        await append;
+        Assert.Equal((false, false), seen);
     }
 
     // Or its election timeout would be nearly over when the leader gets the answer.
