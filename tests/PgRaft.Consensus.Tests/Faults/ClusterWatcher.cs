@@ -76,6 +76,11 @@ internal sealed class ClusterWatcher : IAsyncDisposable
             {
                 // It was stopped, or its disk died, under our eyes.
             }
+            catch (Exception e)
+            {
+                // As a violation it has its seed and its log, and the other runs go on.
+                Invariants.Broken($"node {node?.Address.NodeId} could not be watched: {e}");
+            }
         }
     }
 
