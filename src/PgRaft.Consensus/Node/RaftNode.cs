@@ -32,7 +32,7 @@ public sealed partial class RaftNode : IRaftNode
     /// <summary>Prepares a node; nothing is opened before <see cref="StartAsync"/>.</summary>
     public RaftNode(NodeOptions options, StateMachine stateMachine, ILoggerFactory loggers)
     {
-        _options = options;
+        _options = options = options with { Clock = new OrderedClock(options.Clock) };
         _runtime = options.Runtime;
         _logger = loggers.CreateLogger("raft");
         _life = new NodeLifetime(_logger);
