@@ -15,6 +15,7 @@ internal sealed class SocketPoller : IDisposable
     public const string ThreadName = "pgraft requests";
 
     private const int Add = 1;
+    private const int Delete = 2;
     private const int Modify = 3;
     private const uint Readable = 0x1;
     private const uint Writable = 0x4;
@@ -61,8 +62,23 @@ internal sealed class SocketPoller : IDisposable
     public void WatchWritable(RequestStream stream, long key, bool isWanted) =>
         Control(Modify, stream, key, isWanted ? Writable : 0);
 
-    /// <summary>To be called before its socket is closed, which ends the watch.</summary>
-    public void Forget(long key) => _streams.TryRemove(key, out _);
+    /// <summary>To be called before its socket is closed.</summary>
+    /// <remarks>Closing alone does not end the watch while this thread looks at the socket, and the
+    /// client might not see the end before the thread's next event.</remarks>
+    public void Forget(long key)
+    {
+        try
+        {
+            if (_streams.TryRemove(key, out var stream))
+            {
+                Control(Delete, stream, key, 0);
+            }
+        }
+        catch (Exception e) when (e is IOException or ObjectDisposedException)
+        {
+            // It was never watched, or this poller has ended.
+        }
+    }
 
     public void Dispose() => _life.Dispose();
 

@@ -94,6 +94,9 @@ public class RequestSocketTests
             Assert.True(bad.IsClosedByServer());
         }
 
+        // A connection is closed before it is reported.
+        await Eventually.TrueAsync(
+            () => host.Log.Records.Any(r => r.EventId == 2013), "the garbage is logged");
         Assert.Single(host.Log.Records, r => r.EventId == 2013);
     }
 
