@@ -6,29 +6,25 @@
 # setup, demo and test work before they are installed.
 
 PG_CONFIG ?= pg_config
-SHIM_OBJECTS := pgraft guc guc_check guc_findings rewind_guard initial_cluster shmem answers \
-	worker gate standbys slots auto_conf database server_problems primary_wal torn_record rejoin programs \
-	rewind clone exchange archived_wal standby_start upstreams core_loader core_wire core_client core_value \
-	status_map log_bridge sql_result sql_status sql_cluster sql_log sql_kv sql_recovery sql_health sql_settings \
-	sql_database
 
 ifdef PGRAFT_SHIM_BUILD
 
 MODULE_big = pgraft
-OBJS = $(SHIM_OBJECTS:%=shim/%.o)
+SOURCE_TREE := $(patsubst %/,%,$(dir $(firstword $(MAKEFILE_LIST))))
+OBJS := $(patsubst $(SOURCE_TREE)/%.c,%.o,$(sort $(wildcard $(SOURCE_TREE)/shim/*.c $(SOURCE_TREE)/shim/*/*.c)))
 EXTENSION = pgraft
 DATA = $(notdir $(wildcard $(VPATH)/pgraft--*.sql))
 PGFILEDESC = "pgraft - Raft consensus inside PostgreSQL"
 # -isystem keeps the strict warnings to our own code.  PG_FUNCTION_ARGS and
 # PostgreSQL's hooks have arguments that not every function uses.
 PG_CPPFLAGS = -isystem $(shell $(PG_CONFIG) --includedir-server) $(PGRAFT_CPPFLAGS)
-PG_CPPFLAGS += -idirafter $(VPATH)/shim/stand-ins
+PG_CPPFLAGS += -iquote $(VPATH)/shim -idirafter $(VPATH)/shim/stand-ins
 PG_CFLAGS = -std=gnu11 -Wall -Wextra -Werror -Wno-unused-parameter
 # The same library wherever the tree lies, as src/Directory.Build.props has it for the core.
 PG_CFLAGS += -ffile-prefix-map=$(VPATH)=/pgraft
 SHLIB_LINK = -ldl -lpthread
 # A PostgreSQL that was configured in its source tree does not say it.
-VPATH := $(patsubst %/,%,$(dir $(firstword $(MAKEFILE_LIST))))
+VPATH := $(SOURCE_TREE)
 PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
 # PostgreSQL names the compiler it was built with.  Where that is not here, as with conda-forge's,
@@ -39,7 +35,7 @@ override CFLAGS := $(filter-out -W%,$(CFLAGS)) $(filter -W%,$(PG_CFLAGS))
 $(shell touch xlocale.h)
 endif
 
-$(OBJS): $(wildcard $(srcdir)/shim/*.h) $(srcdir)/Makefile
+$(OBJS): $(wildcard $(srcdir)/shim/*.h $(srcdir)/shim/*/*.h) $(srcdir)/Makefile
 
 ifneq ($(filter install uninstall,$(MAKECMDGOALS)),)
 ifeq ($(origin prefix),command line)
@@ -104,7 +100,7 @@ ifdef NEXT
 # Beside the real build: what stands for the next release in tests of upgrades.
 override ARTIFACTS := $(TOP)/artifacts/next
 CORE_OPTIONS := -p:PgRaftNextVersion=true --artifacts-path $(ARTIFACTS)/dotnet
-export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.2"'
+export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.3"'
 endif
 RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)
 CORE := $(ARTIFACTS)/core/pgraft_core.so
@@ -134,6 +130,7 @@ endif
 # Major version, and a sum over the rest: two installations of one version share no objects.
 SHIM_DIR = $(ARTIFACTS)/shim/pg$(shell $(PG_CONFIG) --version 2>/dev/null | \
 	sed 's/[^0-9]*\([0-9]*\).*/\1/')-$(shell $(PG_CONFIG) 2>/dev/null | cksum | cut -d' ' -f1)
+SHIM_FOLDERS = $(patsubst $(TOP)/%,$(SHIM_DIR)/%,$(sort $(dir $(wildcard $(TOP)/shim/*/*.c))))
 SHIM_MAKE = $(MAKE) --no-print-directory -C $(SHIM_DIR) -f $(TOP)/Makefile PGRAFT_SHIM_BUILD=1 \
 	PGRAFT_CORE=$(ARTIFACTS)/core PG_CONFIG='$(PG_CONFIG)' with_llvm=no $(PLACES)
 
@@ -175,7 +172,7 @@ check-dotnet:
 	@$(need_dotnet)
 
 shim: check-headers ## build the C shim
-	+@mkdir -p $(SHIM_DIR)/shim && $(SHIM_MAKE) all
+	+@mkdir -p $(SHIM_FOLDERS) && $(SHIM_MAKE) all
 	@command -v $(PG_CONFIG) 2>/dev/null >$(ARTIFACTS)/pg_config || :
 	@$(OWNER) give-back
 

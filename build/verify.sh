@@ -16,7 +16,7 @@ readonly MAX_MEDIAN_LINES=15
 readonly MAX_FILE_LINES=500
 readonly MAX_LINE_COLUMNS=100
 
-readonly CHECKS=(layering banned versions function_length median_length file_length line_length
+readonly CHECKS=(layering shim_layering banned versions function_length median_length file_length line_length
     test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
@@ -71,6 +71,22 @@ check_layering()
     return "$bad"
 }
 
+# Calls in the shim go downwards: a folder includes only its own header and those of the folders
+# before it here, and nothing else declares their functions.
+check_shim_layering()
+{
+    local folder above bad=0
+    local -a rest=(settings shared sql gate wal rejoin replication worker)
+    for folder in "${rest[@]}"; do
+        rest=("${rest[@]:1}")
+        for above in "${rest[@]}"; do
+            no_match "#include \"(\\.\\./)?$above/$above\\.h" $(sources '*.c' '*.h' -- "shim/$folder") || bad=1
+        done
+    done
+    no_match '^extern .*pgraft_' $(sources '*.c' -- shim) || bad=1
+    return "$bad"
+}
+
 # What the product code must not call.  A Task.Delay needs a comment on its line
 # or the line before: it is a timer, never a way to wait for something.
 check_banned()
@@ -85,7 +101,7 @@ check_banned()
     no_match '\b(strcpy|strcat|sprintf|gets|system)[ \t]*\(' "${c[@]}" || bad=1
     # These wait where there is no latch, or the postmaster may be gone.
     no_match '\b(pg_usleep|usleep|sleep|nanosleep)[ \t]*\(' \
-        $(printf '%s\n' "${c[@]}" | grep -vE '/(programs|rejoin|database)\.c$') || bad=1
+        $(printf '%s\n' "${c[@]}" | grep -vE '/(programs|rejoin|sessions)\.c$') || bad=1
     no_match '\b(TODO|FIXME|XXX|HACK)\b' "${cs[@]}" $(sources '*.c' '*.h' '*.sql' -- shim) \
         pgraft--*.sql || bad=1
     [ ${#cs[@]} -eq 0 ] || awk '/Task\.Delay\(/ && !/\/\// && previous !~ /\/\// {
@@ -181,8 +197,7 @@ check_c_warnings()
 {
     local include file bad=0
     include=$("$PG_CONFIG" --includedir-server) || return 1
-    for file in shim/*.c; do
-        [ -f "$file" ] || continue
+    for file in $(sources '*.c' -- shim); do
         gcc -std=gnu99 -O2 -Wall -Wextra -Werror -Wno-unused-parameter -Wno-sign-compare \
             -Wno-missing-field-initializers -fsyntax-only -I"$include" -Ishim -idirafter shim/stand-ins "$file" || bad=1
     done

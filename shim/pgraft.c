@@ -11,9 +11,52 @@
  *
  * On failure: a wrong setting raises an error, which stops the server's start.
  */
-#include "pgraft.h"
+#include "worker/worker.h"
 
 PG_MODULE_MAGIC;
+
+extern PGDLLEXPORT void _PG_init(void);
+
+static shmem_startup_hook_type previous_startup_hook = NULL;
+
+#if PGRAFT_HAS_SHMEM_REQUEST_HOOK
+static shmem_request_hook_type previous_request_hook = NULL;
+
+static void
+request_shmem(void)
+{
+	if (previous_request_hook)
+		previous_request_hook();
+	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)));
+}
+#endif
+
+static void
+startup_shmem(void)
+{
+	if (previous_startup_hook)
+		previous_startup_hook();
+
+	pgraft_note_start();
+	if (pgraft_create_shared())
+	{
+		pgraft_gate_init(&pgraft_shared()->gate);
+		pgraft_role_init(&pgraft_shared()->gate);
+	}
+}
+
+static void
+install_shmem_hooks(void)
+{
+#if PGRAFT_HAS_SHMEM_REQUEST_HOOK
+	previous_request_hook = shmem_request_hook;
+	shmem_request_hook = request_shmem;
+#else
+	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)));
+#endif
+	previous_startup_hook = shmem_startup_hook;
+	shmem_startup_hook = startup_shmem;
+}
 
 void
 _PG_init(void)
@@ -21,9 +64,9 @@ _PG_init(void)
 	if (!process_shared_preload_libraries_in_progress)
 		return;
 
-	pgraft_define_settings();
+	pgraft_define_settings(pgraft_assign_role);
 	pgraft_check_settings();
-	pgraft_shmem_init();
+	install_shmem_hooks();
 
 	/* A server under pg_upgrade must not take part in the cluster. */
 	if (!IsBinaryUpgrade)

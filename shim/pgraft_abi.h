@@ -137,8 +137,8 @@ typedef struct PgraftConfig
 {
 	uint32_t	abi_version;	/* PGRAFT_ABI_VERSION */
 	uint32_t	struct_bytes;	/* sizeof(PgraftConfig) */
-	uint64_t	epoch;			/* of this start of the worker; goes to
-								 * PgraftStatus.epoch */
+	uint64_t	worker_generation;	/* counts its starts; goes to
+								 * PgraftStatus */
 	int32_t		wake_fd;		/* eventfd; the core adds 1 when a log record
 								 * or a change of state waits */
 	int32_t		node_id;		/* 1..65535 */
@@ -209,7 +209,7 @@ typedef struct PgraftConfig
 typedef struct PgraftStatus
 {
 	uint64_t	sequence;
-	uint64_t	epoch;
+	uint64_t	worker_generation;
 	int64_t		lease_deadline_ns;	/* leader: no other leader before this */
 	int64_t		leader_deadline_ns; /* follower: leader_id counts as known
 									 * until then */

@@ -58,7 +58,7 @@ internal unsafe struct PgraftConfig
 {
     public uint AbiVersion;
     public uint StructBytes;
-    public ulong Epoch;
+    public ulong WorkerGeneration;
     public int WakeFd;
     public int NodeId;
     public int Port;
@@ -152,7 +152,7 @@ internal unsafe struct PgraftDatabase
 internal unsafe struct PgraftStatus
 {
     public ulong Sequence;
-    public ulong Epoch;
+    public ulong WorkerGeneration;
     public long LeaseDeadlineNs;
     public long LeaderDeadlineNs;
     public long NoQuorumDeadlineNs;

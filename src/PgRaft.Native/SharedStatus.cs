@@ -16,17 +16,17 @@ internal sealed unsafe class SharedStatus : IStatusSink
     private readonly Func<long> _droppedRecords;
     private readonly Lock _lock = new();
     private readonly AnswerKeeper _answers;
-    private readonly ulong _epoch;
+    private readonly ulong _workerGeneration;
     private readonly int _nodeId;
     private ulong _sequence;
     private int _publishedState = -1;
 
     public SharedStatus(
-        PgraftStatus* memory, ulong epoch, int nodeId, AnswerTimes atStart, WakeEvent wake,
+        PgraftStatus* memory, ulong generation, int nodeId, AnswerTimes atStart, WakeEvent wake,
         Func<long> droppedRecords)
     {
         _memory = memory;
-        _epoch = epoch;
+        _workerGeneration = generation;
         _nodeId = nodeId;
         _wake = wake;
         _droppedRecords = droppedRecords;
@@ -127,7 +127,7 @@ internal sealed unsafe class SharedStatus : IStatusSink
 
     private void WriteWorker(in HostStatus status)
     {
-        _memory->Epoch = _epoch;
+        _memory->WorkerGeneration = _workerGeneration;
         _memory->NodeId = _nodeId;
         _memory->State = (int)status.State;
         WriteRequests(status.RequestsProcessed, status.RequestsPending, status.QueueFull);

@@ -30,7 +30,7 @@ public sealed unsafe class SharedStatusTests : IDisposable
         var status = Create();
         status.Publish(Status(WorkerState.Running, 7));
         Assert.Equal(2UL, _memory->Sequence);
-        Assert.Equal(99UL, _memory->Epoch);
+        Assert.Equal(99UL, _memory->WorkerGeneration);
         Assert.Equal(
             (7L, 7L, 7L, 7L, 7L, 7L),
             (_memory->Term, _memory->CommitIndex, _memory->LastIndex, _memory->LeaseDeadlineNs,

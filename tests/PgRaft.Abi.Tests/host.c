@@ -143,7 +143,7 @@ config_for(const char *data_dir, int port)
 {
 	PgraftConfig config = {
 		.abi_version = PGRAFT_ABI_VERSION, .struct_bytes = sizeof(PgraftConfig),
-		.epoch = 77, .wake_fd = wake_fd, .node_id = 1, .port = port,
+		.worker_generation = 77, .wake_fd = wake_fd, .node_id = 1, .port = port,
 		.election_timeout_ms = 300, .heartbeat_interval_ms = 30,
 		.snapshot_interval_entries = 10000, .max_log_entries = 1000,
 		.batch_size_entries = 100, .max_batch_delay_ms = 10,
@@ -220,7 +220,7 @@ run(const char *data_dir, int port)
 	check(start(&config, &status) == PGRAFT_OK, "start");
 	check(start(&config, &status) == PGRAFT_WRONG_STATE, "second start");
 	wait_for_state(PGRAFT_WORKER_WAITING);
-	check(status.epoch == 77 && status.node_id == 1, "epoch or node id");
+	check(status.worker_generation == 77 && status.node_id == 1, "worker_generation or node id");
 	check(reload(&config) == PGRAFT_OK, "reload");
 	config.batch_size_entries = 0;
 	check(reload(&config) == PGRAFT_BAD_ARGUMENT, "reload with a bad setting");

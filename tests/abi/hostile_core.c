@@ -57,7 +57,7 @@ int32_t		pgraft_core_request_stop(void);
 int32_t		pgraft_core_next_log(PgraftLogRecord *out);
 
 static PgraftStatus *shared_status;
-static uint64_t epoch;
+static uint64_t worker_generation;
 static int	wake_fd;
 static int	ending = 0;			/* set when the end was asked for */
 static int	hangs = 0;
@@ -93,7 +93,7 @@ publish(PgraftWorkerState state, const char *error)
 	uint64_t	one = 1;
 
 	__atomic_add_fetch(&shared_status->sequence, 1, __ATOMIC_SEQ_CST);
-	shared_status->epoch = epoch;
+	shared_status->worker_generation = worker_generation;
 	shared_status->state = state;
 	shared_status->error_status = PGRAFT_IO_ERROR;
 	snprintf(shared_status->error, sizeof(shared_status->error), "%s", error);
@@ -339,7 +339,7 @@ pgraft_core_start(const PgraftConfig *config, PgraftStatus *status)
 	pthread_t	thread;
 
 	shared_status = status;
-	epoch = config->epoch;
+	worker_generation = config->worker_generation;
 	wake_fd = config->wake_fd;
 	mkdir(config->data_dir, 0700);
 	snprintf(address.sun_path, sizeof(address.sun_path), "%s/%s", config->data_dir,

@@ -54,7 +54,7 @@ print_config(void)
 	STRUCT(PgraftConfig);
 	FIELD(PgraftConfig, abi_version);
 	FIELD(PgraftConfig, struct_bytes);
-	FIELD(PgraftConfig, epoch);
+	FIELD(PgraftConfig, worker_generation);
 	FIELD(PgraftConfig, wake_fd);
 	FIELD(PgraftConfig, node_id);
 	FIELD(PgraftConfig, port);
@@ -101,7 +101,7 @@ print_status(void)
 {
 	STRUCT(PgraftStatus);
 	FIELD(PgraftStatus, sequence);
-	FIELD(PgraftStatus, epoch);
+	FIELD(PgraftStatus, worker_generation);
 	FIELD(PgraftStatus, lease_deadline_ns);
 	FIELD(PgraftStatus, leader_deadline_ns);
 	FIELD(PgraftStatus, no_quorum_deadline_ns);

@@ -20,7 +20,7 @@ int32_t		pgraft_core_request_stop(void);
 int32_t
 pgraft_core_start(const PgraftConfig *config, PgraftStatus *status)
 {
-	status->epoch = config->epoch;
+	status->worker_generation = config->worker_generation;
 	status->state = PGRAFT_WORKER_RUNNING;
 	return PGRAFT_OK;
 }

@@ -167,7 +167,7 @@ pgraft_core_start(const PgraftConfig *config, PgraftStatus *status)
 	wake_fd = config->wake_fd;
 	mkdir(config->data_dir, 0700);
 	begin_write();
-	status->epoch = config->epoch;
+	status->worker_generation = config->worker_generation;
 	status->state = PGRAFT_WORKER_STARTING;
 	status->quorum_since_us = config->quorum_since_us;
 	status->live_members_since_us = config->live_members_since_us;

@@ -13,7 +13,7 @@ make_tree_of_another()
 test_what_root_builds_in_a_tree_belongs_to_its_owner()
 {
     make_tree_of_another
-    rm tree/artifacts/shim/*/shim/answers.o tree/artifacts/shim/*/pgraft.so
+    rm tree/artifacts/shim/*/shim/shared/answers.o tree/artifacts/shim/*/pgraft.so
     succeed make -C tree install DESTDIR="$PWD/out"
     [ -z "$(find tree -user 0)" ] || fail "root's: $(find tree -user 0)"
     succeed as_server_user env PATH="$PATH" make -C "$PWD/tree" clean

@@ -89,9 +89,9 @@ test_the_shim_is_the_same_whatever_folder_it_is_built_in()
 {
     local file
     make_built_tree
-    rm tree/artifacts/shim/*/shim/worker.o tree/artifacts/shim/*/pgraft.so
+    rm tree/artifacts/shim/*/shim/worker/worker.o tree/artifacts/shim/*/pgraft.so
     succeed make -C tree shim
-    for file in $(cd tree && echo artifacts/shim/*/shim/worker.o artifacts/shim/*/pgraft.so); do
+    for file in $(cd tree && echo artifacts/shim/*/shim/worker/worker.o artifacts/shim/*/pgraft.so); do
         cmp "tree/$file" "$PGRAFT_ROOT/$file" || fail "$file has something of its folder in it"
     done
 }

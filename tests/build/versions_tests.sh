@@ -15,7 +15,7 @@ test_the_shim_compiles_with_the_headers_of_postgres_15_0()
     sed -i '/define SRF_SINGLE_/d; /void SetSingleFuncCall/d
         s/MAT_SRF_USE_EXPECTED_DESC/SRF_SINGLE_USE_EXPECTED/; s/MAT_SRF_BLESS/SRF_SINGLE_BLESS/
         s/void InitMaterializedSRF/void SetSingleFuncCall/' include/funcapi.h
-    for file in $(grep -l InitMaterializedSRF "$PGRAFT_ROOT"/shim/*.c); do
+    for file in $(grep -l InitMaterializedSRF "$PGRAFT_ROOT"/shim/*/*.c); do
         succeed gcc -std=gnu11 -Wall -Werror -c -o one.o -isystem include -I"$PGRAFT_ROOT/shim" "$file"
         output=$(nm -u one.o)
         [[ $output == *SetSingleFuncCall* && $output != *InitMaterializedSRF* ]] || fail "$file needs a newer server"

@@ -3,7 +3,7 @@
 // An answer changes in two ways: by what the node says, and by the end of what it has said, at
 // which nobody writes. So before a new picture takes the place of the last one, what had become of
 // that is worked out, from end to end; and only an answer that is another than then begins now.
-// Whoever reads the picture later does the same with the times that it carries (shim/answers.c).
+// Whoever reads the picture later does the same with the times that it carries (answers.c).
 //
 // Ends are on the monotonic clock, times are told by the clock on the wall: each picture has the
 // difference of the two at its writing, so that whoever reads it twice reads the same.

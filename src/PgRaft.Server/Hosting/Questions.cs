@@ -1,5 +1,5 @@
 // The three questions of a failover manager, answered from one picture of the node at one time: is
-// there a quorum, who is alive, may this member act. shim/answers.c asks them of the same picture
+// there a quorum, who is alive, may this member act. answers.c asks them of the same picture
 // in shared memory, where nobody may be left to write another; both must say the same.
 //
 // A leader counts as known only while its lease, or to a follower its last sign of life, holds.

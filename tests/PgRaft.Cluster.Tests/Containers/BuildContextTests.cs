@@ -18,7 +18,7 @@ public sealed class BuildContextTests
     [InlineData("src/PgRaft.Native/obj/project.assets.json")]
     [InlineData("src/PgRaft.Native/bin/Release/net10.0/pgraft_core.dll")]
     [InlineData("tests/PgRaft.Core.Tests/obj/project.assets.json")]
-    [InlineData("shim/worker.o")]
+    [InlineData("shim/worker/worker.o")]
     public void History_and_what_was_built_stay_outside(string path)
     {
         Assert.True(Ignored.Denies(path), path);
@@ -30,7 +30,7 @@ public sealed class BuildContextTests
     [InlineData("pgraft--1.0.sql")]
     [InlineData("build/Packages.props")]
     [InlineData("docker/entrypoint.sh")]
-    [InlineData("shim/worker.c")]
+    [InlineData("shim/worker/worker.c")]
     [InlineData("src/PgRaft.Native/PgRaft.Native.csproj")]
     public void What_the_image_is_built_from_is_inside(string path)
     {

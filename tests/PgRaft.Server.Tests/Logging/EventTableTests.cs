@@ -89,7 +89,7 @@ public partial class EventTableTests
 
     // What the worker's main thread says itself.
     private static IEnumerable<Event> OfWorker() =>
-        Directory.GetFiles(Path.Combine(Top, "shim"), "*.c")
+        Directory.GetFiles(Path.Combine(Top, "shim"), "*.c", SearchOption.AllDirectories)
             .SelectMany(file => WorkerMessage().Matches(File.ReadAllText(file)))
             .Select(m => new Event(
                 int.Parse(m.Groups[2].ValueSpan, null),

@@ -1,0 +1,138 @@
+/*
+ * slots.c
+ *	  Replication slots of the members that follow this server.
+ *
+ * A slot keeps the WAL that a standby still needs, also while it is away.  It is
+ * made when the member connects for the first time, in the process that will send
+ * to it, and goes when the member has left the cluster or this server is a standby
+ * itself: one that nobody uses would fill the disk.
+ *
+ * Threading: the process of one connection; the worker's main thread.
+ *
+ * On failure: a slot that cannot be made ends the connection with PostgreSQL's own
+ * error; one that cannot be dropped, because its member is still connected, is tried
+ * again now and then.
+ */
+#include "gate/gate.h"
+
+#include "replication/slot.h"
+#include "storage/lwlock.h"
+#include "utils/memutils.h"
+
+/* The last order, whose members keep their slots, and whether another slot was in use. */
+static PgraftOrder last_order;
+static bool is_any_left = false;
+
+/* It was lost, or never had any WAL. */
+static bool
+is_useless(const char *name)
+{
+	ReplicationSlot *slot = SearchNamedReplicationSlot(name, true);
+
+	return slot != NULL &&
+		(XLogRecPtrIsInvalid(slot->data.restart_lsn) || pgraft_is_invalidated(slot));
+}
+
+/*
+ * Called when a member connects to get WAL.
+ */
+void
+pgraft_make_slot(int32 node_id)
+{
+	char	   *name = psprintf(PGRAFT_SLOT_NAME, (unsigned int) node_id);
+
+	if (is_useless(name))
+		ReplicationSlotDrop(name, true);
+	if (SearchNamedReplicationSlot(name, true) != NULL)
+		return;
+	pgraft_create_slot(name);
+	ReplicationSlotReserveWal();
+	ReplicationSlotMarkDirty();
+	ReplicationSlotSave();
+	ReplicationSlotRelease();
+}
+
+/* That of a member, or none of ours. */
+static bool
+is_kept(const char *name)
+{
+	unsigned int node_id;
+
+	if (sscanf(name, PGRAFT_SLOT_NAME, &node_id) != 1)
+		return true;
+	for (int i = 0; i < last_order.member_count; i++)
+		if (last_order.members[i] == (int32) node_id)
+			return true;
+	return false;
+}
+
+/* The name of a slot of ours that nobody needs or uses; false if there is none. */
+static bool
+find_unneeded(NameData *name)
+{
+	bool		is_found = false;
+
+	is_any_left = false;
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots && !is_found; i++)
+	{
+		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+
+		if (!slot->in_use || is_kept(NameStr(slot->data.name)))
+			continue;
+		is_found = slot->active_pid == 0;
+		is_any_left |= !is_found;
+		if (is_found)
+			*name = slot->data.name;
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	return is_found;
+}
+
+static void
+drop_unneeded(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	NameData	name;
+
+	while (find_unneeded(&name))
+	{
+		volatile bool is_dropped = false;
+
+		/* An error would end the worker. */
+		PG_TRY();
+		{
+			ReplicationSlotDrop(NameStr(name), true);
+			is_dropped = true;
+		}
+		PG_CATCH();
+		{
+			MemoryContextSwitchTo(caller);
+			FlushErrorState();
+			LWLockReleaseAll();
+		}
+		PG_END_TRY();
+		if (!is_dropped)
+			return;
+	}
+}
+
+/*
+ * Drops the slots of all but the members that the order names.
+ */
+void
+pgraft_drop_slots(const PgraftOrder *order)
+{
+	last_order = *order;
+	drop_unneeded();
+}
+
+/*
+ * Drops those that were in use then and are not any more.
+ */
+void
+pgraft_drop_slots_left(void)
+{
+	if (is_any_left)
+		drop_unneeded();
+}

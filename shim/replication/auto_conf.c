@@ -1,0 +1,119 @@
+/*
+ * auto_conf.c
+ *	  Settings that pgraft changes by itself, in postgresql.auto.conf.
+ *
+ * That is where ALTER SYSTEM and pg_basebackup put them; what they say comes after
+ * every other file, so a line anywhere else would have no effect.  The file is
+ * written by programs only, one setting a line.
+ *
+ * Threading: the worker's main thread, under the lock that ALTER SYSTEM takes.
+ *
+ * On failure: false, with the reason; the file is as it was.
+ */
+#include "replication/replication.h"
+
+#include <unistd.h>
+
+#include "common/string.h"
+#include "storage/fd.h"
+#include "storage/lwlock.h"
+#include "utils/builtins.h"
+
+#define AUTO_CONF "postgresql.auto.conf"
+#define AUTO_CONF_NEW "postgresql.auto.conf.tmp"
+
+static bool
+read_file(const char *path, StringInfo text)
+{
+	char		part[8192];
+	ssize_t		size;
+	int			fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return errno == ENOENT;
+	while ((size = read(fd, part, sizeof(part))) > 0)
+		appendBinaryStringInfo(text, part, (int) size);
+	close(fd);
+	return size == 0;
+}
+
+static bool
+write_file(const char *path, const StringInfo text)
+{
+	int			fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	bool		is_written;
+
+	if (fd < 0)
+		return false;
+	is_written = write(fd, text->data, text->len) == text->len && pg_fsync(fd) == 0;
+	return close(fd) == 0 && is_written;
+}
+
+/* Whether a line of the file is about one of the settings. */
+static bool
+sets_one_of(const char *line, const PgraftSetting *settings, int count)
+{
+	line += strspn(line, " \t");
+	for (int i = 0; i < count; i++)
+	{
+		size_t		length = strlen(settings[i].name);
+
+		if (pg_strncasecmp(line, settings[i].name, length) == 0 &&
+			strchr(" \t=", line[length]) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static void
+append_settings(StringInfo text, const PgraftSetting *settings, int count)
+{
+	for (int i = 0; i < count; i++)
+	{
+		if (settings[i].value != NULL)
+			appendStringInfo(text, "%s = '%s'\n", settings[i].name,
+							 escape_single_quotes_ascii(settings[i].value));
+	}
+}
+
+static bool
+replace_settings(const PgraftSetting *settings, int count, bool *has_changed)
+{
+	StringInfoData before;
+	StringInfoData after;
+
+	initStringInfo(&before);
+	initStringInfo(&after);
+	if (!read_file(AUTO_CONF, &before))
+		return false;
+	for (char *line = before.data; *line != '\0';)
+	{
+		size_t		length = strcspn(line, "\n");
+
+		if (!sets_one_of(line, settings, count))
+		{
+			appendBinaryStringInfo(&after, line, (int) length);
+			appendStringInfoChar(&after, '\n');
+		}
+		line += length + (line[length] == '\n' ? 1 : 0);
+	}
+	append_settings(&after, settings, count);
+	*has_changed = strcmp(before.data, after.data) != 0;
+	return !*has_changed ||
+		(write_file(AUTO_CONF_NEW, &after) && durable_rename(AUTO_CONF_NEW, AUTO_CONF, LOG) == 0);
+}
+
+/*
+ * Gives the settings these values, or none where the value is NULL.  Whoever calls
+ * this asks the postmaster to read the file if it has changed.
+ */
+bool
+pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed)
+{
+	bool		is_done;
+
+	LWLockAcquire(AutoFileLock, LW_EXCLUSIVE);
+	is_done = replace_settings(settings, count, has_changed);
+	LWLockRelease(AutoFileLock);
+	return is_done;
+}

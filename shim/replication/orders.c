@@ -1,0 +1,195 @@
+/*
+ * orders.c
+ *	  Executes the core's orders.
+ *
+ * The core decides, and never calls PostgreSQL.  An order is only begun here, and
+ * PostgreSQL completes it: the next state (state.c) shows how far it is.
+ *
+ * Threading: the worker's main thread.
+ *
+ * On failure: the status and text of PgraftDatabase.
+ */
+#include "replication/replication.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "common/file_perm.h"
+#include "postmaster/postmaster.h"
+#include "storage/fd.h"
+#include "utils/memutils.h"
+
+/* As PostgreSQL names it; a file that only the postmaster looks for. */
+#define PROMOTE_FILE "promote"
+
+/* A standby finds its new primary that soon. */
+#define RETRY_MS "500"
+
+/* Its place among the settings of a role. */
+#define ROLE_SETTING 4
+
+/* Forces the startup process to tell again what it goes by. */
+static uint32 role_writes = 0;
+
+static void
+refuse(PgraftDatabase *seen, const char *what)
+{
+	seen->status = PGRAFT_IO_ERROR;
+	snprintf(seen->error, sizeof(seen->error), "%s: %s", what, strerror(errno));
+}
+
+/* "ANY 1 (pgraft_2_7,pgraft_3_7)": so that commits sleep until these have them. */
+static char *
+standby_names(const PgraftOrder *order)
+{
+	StringInfoData names;
+
+	if (order->needed == 0)
+		return "";
+	initStringInfo(&names);
+	appendStringInfo(&names, "ANY %d (", order->needed);
+	for (int i = 0; i < order->standby_count; i++)
+	{
+		appendStringInfoString(&names, i == 0 ? "" : ",");
+		appendStringInfo(&names, PGRAFT_STANDBY_NAME, (unsigned int) order->standbys[i],
+						 (unsigned long long) order->epoch);
+	}
+	appendStringInfoChar(&names, ')');
+	return names.data;
+}
+
+static void
+set_role(const PgraftOrder *order, PgraftDatabase *seen)
+{
+	char	   *role = psprintf("%lld:%d:%d", (long long) order->epoch, order->upstream,
+								pgraft_node_id);
+	PgraftGate *gate = &pgraft_shared()->gate;
+	bool		is_in_force = pgraft_pack_role(role) == pg_atomic_read_u64(&gate->role) &&
+		gate->startup != NULL;
+	bool		has_changed = false;
+	PgraftSetting settings[] = {
+		{"primary_conninfo", order->conninfo},
+		{"primary_slot_name", psprintf(PGRAFT_SLOT_NAME, (unsigned int) pgraft_node_id)},
+		{"synchronous_standby_names", standby_names(order)},
+		{"wal_retrieve_retry_interval", RETRY_MS},
+		{"pgraft.role", NULL},	/* after those that the startup process reads */
+		{"wal_keep_size", psprintf("%dMB", max_wal_size_mb)},
+	};
+
+	/* Only where there is not more already; a rewind begins at the checkpoint before. */
+	int			count = lengthof(settings) - (wal_keep_size_mb > max_wal_size_mb ? 1 : 0);
+
+	if (!pgraft_set_quorum(order->needed, order->standbys, order->standby_count))
+	{
+		seen->status = PGRAFT_TOO_LARGE;
+		strlcpy(seen->error, "there are more standbys than a server supports", sizeof(seen->error));
+		return;
+	}
+	pgraft_drop_slots(order);
+
+	/* A server that is promoted looks in the archive for the numbers of timelines in use. */
+	if (order->upstream == pgraft_node_id)
+		pgraft_resume_archive();
+	else if (order->upstream == 0 && pgraft_upstream_of(pg_atomic_read_u64(&gate->role)) != 0 &&
+			 GetRecoveryState() == RECOVERY_STATE_ARCHIVE)
+		pgraft_pause_archive();
+	if (!is_in_force && GetRecoveryState() != RECOVERY_STATE_DONE)
+		role_writes++;
+	settings[ROLE_SETTING].value = psprintf("%s:%u", role, role_writes);
+	if (!pgraft_alter_system(settings, count, &has_changed))
+		refuse(seen, "cannot write postgresql.auto.conf");
+	else if (has_changed && kill(PostmasterPid, SIGHUP) != 0)
+		refuse(seen, "cannot reload the configuration");
+}
+
+static void
+promote(PgraftDatabase *seen)
+{
+	int			fd = open(PROMOTE_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
+
+	if (fd < 0 || close(fd) != 0 || kill(PostmasterPid, SIGUSR1) != 0)
+		refuse(seen, "cannot promote the server");
+	pgraft_note_promotion();
+}
+
+/*
+ * Before the restart as a standby, which does not read the settings again.
+ */
+bool
+pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
+{
+	const char *mounted = order->join == PGRAFT_JOIN_FOLLOW ? NULL : pgraft_find_mount();
+	TimeLineID	timeline;
+	XLogRecPtr	replayed = GetXLogReplayRecPtr(&timeline);
+	int			fd;
+
+	if (!restart_after_crash)
+	{
+		seen->status = PGRAFT_WRONG_STATE;
+		strlcpy(seen->error, "restart_after_crash is off, so this server cannot become a standby automatically",
+				sizeof(seen->error));
+		return false;
+	}
+	if (mounted != NULL)
+	{
+		seen->status = PGRAFT_WRONG_STATE;
+		snprintf(seen->error, sizeof(seen->error),
+				 "%s in the data directory is a mount point, so the data cannot be replaced; make it a link to a directory on that disk",
+				 mounted);
+		return false;
+	}
+
+	/* One that a promotion has left would promote the standby. */
+	(void) unlink(PROMOTE_FILE);
+	if (order->join != PGRAFT_JOIN_FOLLOW)
+	{
+		if (!pgraft_plan_rejoin(order->join, order->epoch, order->conninfo))
+			refuse(seen, "cannot write to pgraft.data_dir");
+		return seen->status == PGRAFT_OK;
+	}
+
+	/* Only where replay was seen to wait: elsewhere the rest of the record is there. */
+	if (GetRecoveryState() == RECOVERY_STATE_ARCHIVE && pgraft_is_torn(replayed, timeline, false) &&
+		!pgraft_cut_torn_record(replayed, timeline))
+	{
+		refuse(seen, "cannot cut off a torn record");
+		return false;
+	}
+	if (access("standby.signal", F_OK) == 0)	/* it may be root's, and not writable */
+		return true;
+	fd = open("standby.signal", O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
+	if (fd < 0 || pg_fsync(fd) != 0 || close(fd) != 0)
+		refuse(seen, "cannot write standby.signal");
+	return seen->status == PGRAFT_OK;
+}
+
+/*
+ * Begins what the order says, and looks.
+ */
+void
+pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
+{
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft order",
+												  ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(scratch);
+
+	memset(seen, 0, sizeof(*seen));
+	switch ((PgraftOrderCode) order->code)
+	{
+		case PGRAFT_ORDER_SET_ROLE:
+			set_role(order, seen);
+			break;
+		case PGRAFT_ORDER_PROMOTE:
+			promote(seen);
+			break;
+		case PGRAFT_ORDER_END_SESSIONS:
+			(void) pgraft_signal_sessions(SIGTERM);
+			break;
+		case PGRAFT_ORDER_LOOK:
+		case PGRAFT_ORDER_JOIN:
+			break;
+	}
+	pgraft_look_at_database(seen);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(scratch);
+}

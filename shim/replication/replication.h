@@ -1,0 +1,50 @@
+/*
+ * replication.h
+ *	  PostgreSQL's state for the core, and the core's orders for PostgreSQL.
+ *
+ * Threading and failure: see the header of each file.
+ */
+#ifndef PGRAFT_REPLICATION_H
+#define PGRAFT_REPLICATION_H
+
+#include "rejoin/rejoin.h"
+
+/* ---- state.c: what PostgreSQL is like ---- */
+
+extern void pgraft_assign_role(const char *newval, void *extra);
+extern void pgraft_role_init(PgraftGate *gate);
+extern void pgraft_note_promotion(void);
+extern void pgraft_look_at_database(PgraftDatabase *seen);
+
+/* ---- sessions.c ---- */
+
+extern int	pgraft_signal_sessions(int signal);
+extern void pgraft_end_sessions(void);
+
+/* ---- orders.c: what the core wants done with it ---- */
+
+extern void pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen);
+extern bool pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen);
+
+/* ---- auto_conf.c ---- */
+
+typedef struct PgraftSetting
+{
+	const char *name;
+	const char *value;			/* NULL = none */
+} PgraftSetting;
+
+extern bool pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed);
+
+/* ---- primary_wal.c ---- */
+
+extern XLogRecPtr pgraft_find_oldest_wal(void);
+extern XLogRecPtr pgraft_flush_whole_records(void);
+
+/* ---- server_problems.c ---- */
+
+extern void pgraft_note_start(void);
+extern int32 pgraft_count_crashes(void);
+extern int64 pgraft_stalled_ms(XLogRecPtr flushed);
+
+#endif							/* PGRAFT_REPLICATION_H */

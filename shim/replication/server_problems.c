@@ -1,0 +1,89 @@
+/*
+ * server_problems.c
+ *	  What shows that another server had better be the primary: crashes, and a disk
+ *	  that hangs.
+ *
+ * The postmaster starts all processes again after a crash.  Its own memory outlives
+ * that, and every child gets a copy.
+ *
+ * Threading: the postmaster, and the worker's main thread.
+ *
+ * On failure: none.
+ */
+#include "replication/replication.h"
+
+#include <signal.h>
+#include <unistd.h>
+
+#include "storage/proc.h"
+#include "utils/wait_event.h"
+
+#define MINUTE_MS 60000
+
+/* When the server crashed last, the latest first; 0 = never. */
+static int64 crashes_ms[3];
+
+/*
+ * In the postmaster, whenever it makes shared memory.  A server that becomes a standby
+ * is started again on purpose.
+ */
+void
+pgraft_note_start(void)
+{
+	static bool has_started = false;
+
+	if (has_started && access("standby.signal", F_OK) != 0)
+	{
+		memmove(crashes_ms + 1, crashes_ms, sizeof(crashes_ms) - sizeof(crashes_ms[0]));
+		crashes_ms[0] = pgraft_boot_ms();
+	}
+	has_started = true;
+}
+
+int32
+pgraft_count_crashes(void)
+{
+	int32		count = 0;
+
+	for (size_t i = 0; i < lengthof(crashes_ms); i++)
+		if (crashes_ms[i] != 0 && pgraft_boot_ms() - crashes_ms[i] < MINUTE_MS)
+			count++;
+	return count;
+}
+
+/* Whether a process waits for a write of WAL to end.  One that was killed leaves its entry. */
+static bool
+is_wal_being_written(void)
+{
+	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
+	{
+		PGPROC	   *proc = &ProcGlobal->allProcs[i];
+		uint32		event = *(volatile uint32 *) &proc->wait_event_info;
+
+		if ((event == (uint32) WAIT_EVENT_WAL_SYNC || event == (uint32) WAIT_EVENT_WAL_WRITE ||
+			 event == (uint32) WAIT_EVENT_WAL_INIT_SYNC ||
+			 event == (uint32) WAIT_EVENT_WAL_INIT_WRITE) &&
+			proc->pid != 0 && kill(proc->pid, 0) == 0)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * How long there has been WAL to write, and no more of it is on the disk.  Counted from
+ * the first look that sees the write: on an idle server it may have only just begun.
+ */
+int64
+pgraft_stalled_ms(XLogRecPtr flushed)
+{
+	static XLogRecPtr last = 0;
+	static int64 since_ms = 0;
+	static bool was_writing = false;
+	bool		is_writing = is_wal_being_written();
+
+	if (flushed != last || !is_writing || !was_writing)
+		since_ms = pgraft_boot_ms();
+	last = flushed;
+	was_writing = is_writing;
+	return pgraft_boot_ms() - since_ms;
+}

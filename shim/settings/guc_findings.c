@@ -1,0 +1,176 @@
+/*
+ * guc_findings.c
+ *	  What is to be said of the settings, from what PostgreSQL knows alone.
+ *
+ * Why here and not in the core: it must be known also while no worker runs, and
+ * only PostgreSQL knows which settings wait for a restart.  And nothing is judged
+ * in two places: the worker gives this list to the core at start and at each
+ * reload, and the core's list, which is this one and what it has measured
+ * (src/PgRaft.Server/Requests/FindingReport.cs), is what both the status page and
+ * pgraft.settings_check show.  A backend comes here itself only when the worker
+ * does not answer (sql_settings.c).
+ *
+ * Threading: the main thread of any process.  Each has read the configuration
+ * for itself, a moment before or after the others.
+ *
+ * On failure: only out of memory.
+ */
+#include "settings/settings.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "postmaster/postmaster.h"
+#include "replication/slot.h"
+#include "replication/walsender.h"
+
+/* Two standbys, and one that is copied. */
+#define NEEDED_SENDERS 3
+
+/* In the memory context of who asks. */
+typedef struct FindingList
+{
+	PgraftFinding *rows;
+	int32		count;
+} FindingList;
+
+static void
+add(FindingList *list, PgraftFinding finding)
+{
+	Size		size = sizeof(PgraftFinding) * (list->count + 1);
+
+	list->rows = list->rows == NULL ? palloc(size) : repalloc(list->rows, size);
+	list->rows[list->count++] = finding;
+}
+
+static void
+check_heartbeats(FindingList *list)
+{
+	if (pgraft_election_timeout_ms >= PGRAFT_GOOD_HEARTBEATS * pgraft_heartbeat_interval_ms)
+		return;
+	add(list, (PgraftFinding) {
+		.subject = "pgraft.election_timeout",
+		.severity = "warning",
+		.text = psprintf("less than %d times \"pgraft.heartbeat_interval\" (%d ms): a few lost heartbeats are enough to start an election",
+						 PGRAFT_GOOD_HEARTBEATS, pgraft_heartbeat_interval_ms),
+		.advice = psprintf("Set it to %d ms or more on all members.",
+						   PGRAFT_GOOD_HEARTBEATS * pgraft_heartbeat_interval_ms)
+	});
+}
+
+/* A name other than localhost is for others to reach. */
+static bool
+is_loopback(const char *host)
+{
+	return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 ||
+		pg_strcasecmp(host, "localhost") == 0;
+}
+
+static void
+check_tls(FindingList *list)
+{
+	bool		local = is_loopback(pgraft_address) &&
+		(pgraft_listen_address[0] == '\0' || is_loopback(pgraft_listen_address));
+
+	if (local || pgraft_tls_enabled)
+		return;
+	add(list, (PgraftFinding) {
+		.subject = "pgraft.tls_enabled",
+		.severity = "warning",
+		.text = "members communicate over a network without encryption",
+		.advice = "Switch on \"pgraft.tls_enabled\", or make \"pgraft.port\" reachable only for members, over a private network or a VPN."
+	});
+}
+
+static void
+check_data_dir(FindingList *list)
+{
+	if (!pgraft_data_dir_is_inside())
+		return;
+	add(list, (PgraftFinding) {
+		.subject = "pgraft.data_dir",
+		.severity = "notice",
+		.text = "inside the data directory: every copy of it, such as a base backup, includes the member's vote and log, and pg_rewind is refused",
+		.advice = "Set an absolute path outside it, preferably on a separate disk, and never restore an older copy of that directory."
+	});
+}
+
+/* What a member of a managed database needs of PostgreSQL. */
+static void
+check_replication(FindingList *list)
+{
+	const struct
+	{
+		bool		is_wrong;
+		PgraftFinding finding;
+	}			rules[] = {
+		{wal_level < WAL_LEVEL_REPLICA, {
+			"wal_level", "critical", "no standby can follow this server",
+		"Set it to replica or logical, and restart."}},
+		{max_wal_senders < NEEDED_SENDERS, {
+			"max_wal_senders", "warning", "may be too few for all standbys and a copy",
+		"Set it to 10, and restart."}},
+		{max_replication_slots < NEEDED_SENDERS, {
+			"max_replication_slots", "warning", "a standby without a slot cannot follow this server",
+		"Set it to 10, and restart."}},
+		{max_slot_wal_keep_size_mb < 0, {
+			"max_slot_wal_keep_size", "warning", "the slot of a standby that is down keeps WAL until the primary's disk is full",
+		"Set it to about half of the free space for WAL, and reload. A standby that falls further behind is copied again."}},
+		{!EnableHotStandby, {
+			"hot_standby", "critical", "this server accepts no connections as a standby",
+		"Switch it on, and restart."}},
+		{!restart_after_crash, {
+			"restart_after_crash", "critical", "this server cannot become a standby automatically",
+		"Switch it on, and reload."}},
+		{!wal_log_hints && !DataChecksumsEnabled(), {
+			"wal_log_hints", "warning", "pg_rewind refuses this server, so it is copied as a whole if it has diverged",
+		"Switch it on, and restart; or switch on data checksums with pg_checksums."}},
+		{!fullPageWrites, {
+			"full_page_writes", "warning", "pg_rewind refuses this server, so it is copied as a whole if it has diverged",
+		"Switch it on, and reload."}},
+		{synchronous_commit <= SYNCHRONOUS_COMMIT_LOCAL_FLUSH, {
+			"synchronous_commit", "warning", "in all modes, commits are acknowledged to clients before a standby has them",
+		"Set it to on, and switch it off in sessions whose last commits may be lost."}},
+	};
+
+	for (size_t i = 0; pgraft_manage_replication && i < lengthof(rules); i++)
+		if (rules[i].is_wrong)
+			add(list, rules[i].finding);
+}
+
+/* Those whose value in the configuration file is not the one in use. */
+static void
+check_pending_restart(FindingList *list)
+{
+	int			count;
+	struct config_generic **settings = pgraft_all_settings(&count);
+
+	for (int i = 0; i < count; i++)
+	{
+		if (strncmp(settings[i]->name, "pgraft.", strlen("pgraft.")) != 0 ||
+			(settings[i]->status & GUC_PENDING_RESTART) == 0)
+			continue;
+		add(list, (PgraftFinding) {
+			.subject = settings[i]->name,
+			.severity = "warning",
+			.text = "pending restart: the configuration has a new value",
+			.advice = "Restart the server. Restart one member at a time, the leader last."
+		});
+	}
+}
+
+/*
+ * The findings, in the current memory context; *count of them.
+ */
+PgraftFinding *
+pgraft_judge_settings(int32 *count)
+{
+	FindingList list = {0};
+
+	check_heartbeats(&list);
+	check_tls(&list);
+	check_data_dir(&list);
+	check_replication(&list);
+	check_pending_restart(&list);
+	*count = list.count;
+	return list.rows;
+}

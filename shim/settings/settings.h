@@ -1,0 +1,76 @@
+/*
+ * settings.h
+ *	  The settings pgraft.*, their checks, and the paths that follow from them.
+ *
+ * Threading and failure: see the header of each file.
+ */
+#ifndef PGRAFT_SETTINGS_H
+#define PGRAFT_SETTINGS_H
+
+#include "compat.h"
+#include "pgraft_abi.h"
+
+/* Tests of upgrades build a next release (make NEXT=1). */
+#ifndef PGRAFT_VERSION
+#define PGRAFT_VERSION "1.2"
+#endif
+
+/* ---- guc.c: settings ---- */
+
+extern char *pgraft_cluster_id;
+extern int	pgraft_node_id;
+extern char *pgraft_address;
+extern char *pgraft_listen_address;
+extern int	pgraft_port;
+extern int	pgraft_listen_port;
+extern char *pgraft_data_dir;
+extern char *pgraft_initial_cluster;
+extern int	pgraft_election_timeout_ms;
+extern int	pgraft_heartbeat_interval_ms;
+extern int	pgraft_request_timeout_ms;
+extern bool pgraft_auth_enabled;
+extern char *pgraft_cluster_secret_file;
+extern bool pgraft_tls_enabled;
+extern char *pgraft_tls_cert_file;
+extern char *pgraft_tls_key_file;
+extern char *pgraft_tls_ca_file;
+extern bool pgraft_manage_replication;
+extern char *pgraft_role;
+extern char *pgraft_replication_conninfo;
+
+extern void pgraft_define_settings(GucStringAssignHook assign_role);
+extern void pgraft_fill_config(PgraftConfig *config);
+
+/* So many heartbeats in an election timeout, or it is warned of. */
+#define PGRAFT_GOOD_HEARTBEATS 10
+
+/* ---- guc_check.c: their check hooks, and the checks across settings ---- */
+
+extern bool pgraft_check_cluster_id(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_address(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_bind_address(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_listen_address(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_data_dir(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_private_file(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_public_file(char **newval, void **extra, GucSource source);
+extern void pgraft_check_settings(void);
+extern bool pgraft_is_host(const char *host, size_t length);
+extern bool pgraft_is_same_host(const char *a, size_t a_length, const char *b, size_t b_length);
+
+/* ---- guc_findings.c: what is to be said of them ---- */
+
+extern PgraftFinding *pgraft_judge_settings(int32 *count);
+
+/* ---- initial_cluster.c ---- */
+
+extern bool pgraft_check_initial_cluster(char **newval, void **extra, GucSource source);
+extern void pgraft_check_own_entry(void);
+
+/* ---- paths.c ---- */
+
+extern char *pgraft_data_dir_path(void);
+extern char *pgraft_socket_path(void);
+extern char *pgraft_in_data_dir(const char *name);
+extern bool pgraft_data_dir_is_inside(void);
+
+#endif							/* PGRAFT_SETTINGS_H */

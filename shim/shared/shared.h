@@ -1,0 +1,176 @@
+/*
+ * shared.h
+ *	  What all processes share: shared memory, clocks, the role, errors.
+ *
+ * Threading and failure: see the header of each file.
+ */
+#ifndef PGRAFT_SHARED_H
+#define PGRAFT_SHARED_H
+
+#include "settings/settings.h"
+
+#include <signal.h>
+
+#include "datatype/timestamp.h"
+#include "lib/stringinfo.h"
+#include "port/atomics.h"
+#include "storage/condition_variable.h"
+#include "storage/spin.h"
+
+/* ---- shmem.c: what the worker and the backends share ---- */
+
+typedef enum PgraftAnswerValue
+{
+	PGRAFT_ANSWER_NO,
+	PGRAFT_ANSWER_YES,
+	PGRAFT_ANSWER_UNKNOWN
+} PgraftAnswerValue;
+
+typedef struct PgraftAnswer
+{
+	int32		value;
+	TimestampTz since;			/* when it began to be that; 0 = not known */
+} PgraftAnswer;
+
+/* To the three questions of a failover manager. */
+typedef struct PgraftAnswers
+{
+	PgraftAnswer quorum;		/* PgraftAnswerValue */
+	PgraftAnswer live_members;	/* how many, -1 = not known */
+	PgraftAnswer may_act;		/* PgraftAnswerValue */
+} PgraftAnswers;
+
+/* A member that has followed this server; pid = 0: it has not. */
+typedef struct PgraftStandby
+{
+	int32		node_id;
+	pid_t		pid;			/* of the process that sends WAL to it */
+} PgraftStandby;
+
+typedef struct PgraftStandbys
+{
+	pg_atomic_uint64 quorum;	/* a bit for each place that counts; above them how
+								 * many are needed */
+	slock_t		lock;			/* for node ids */
+	PgraftStandby places[PGRAFT_MAX_STANDBYS];
+} PgraftStandbys;
+
+/* While a standby does without its restore_command; see archived_wal.c. */
+typedef struct PgraftArchivePause
+{
+	pg_atomic_uint64 end_ms;	/* by pgraft_boot_ms(); 0 = there is none */
+	TimeLineID	timeline;		/* that it replayed then; the worker's alone */
+} PgraftArchivePause;
+
+/*
+ * permit is as in pgraft_abi.h, and written by the core.  committing counts
+ * backends between the two looks, waiting those that want a permit.  role is what
+ * the startup process goes by: the epoch, and in the last 16 bits whom it follows.
+ */
+typedef struct PgraftGate
+{
+	uint64		permit;
+	pg_atomic_uint32 committing;
+	pg_atomic_uint32 waiting;
+	ConditionVariable renewed;
+	pg_atomic_uint64 role;
+	struct PGPROC *startup;		/* NULL = it has not told */
+	XLogRecPtr	torn_at;		/* see torn_record.c; the worker's alone */
+	PgraftStandbys standbys;
+	PgraftArchivePause archive_pause;
+} PgraftGate;
+
+/*
+ * worker_pid is 0 exactly while no worker runs; status means nothing then, nor
+ * while status is of another worker_generation.  state, error and answers are under
+ * lock and are the shim's own account: ERROR outlives the worker that failed,
+ * STARTING means "ask status".
+ */
+typedef struct PgraftShared
+{
+	pg_atomic_uint64 worker_generation; /* one more at each start of the worker */
+	pg_atomic_uint32 worker_pid;
+	pg_atomic_uint32 failures;	/* starts in a row that ended in an error */
+	pg_atomic_uint64 failed_at; /* when the last did, a TimestampTz */
+	pg_atomic_uint32 load_failures;	/* core libraries that did not load, or fit */
+	pg_atomic_uint32 debug;		/* as last set by pgraft_set_debug() */
+	ConditionVariable settled;	/* a start is over, well or not */
+	slock_t		lock;
+	int32		state;			/* PgraftWorkerState */
+	char		error[PGRAFT_ERROR_TEXT_BYTES];
+	PgraftAnswers answers;		/* while there is no status to ask */
+	PgraftGate	gate;
+	PgraftStatus status;
+} PgraftShared;
+
+typedef enum PgraftStatusSource
+{
+	PGRAFT_SOURCE_SHIM,		/* own */
+	PGRAFT_SOURCE_CORE,		/* status */
+	PGRAFT_SOURCE_NONE		/* it was killed, or stopped in a write */
+} PgraftStatusSource;
+
+/* What is to be seen of the worker at one moment. */
+typedef struct PgraftWorkerSnapshot
+{
+	PgraftWorkerState worker;
+	PgraftStatusSource source;
+	PgraftAnswers own;
+	PgraftStatus status;
+	char		error[PGRAFT_ERROR_TEXT_BYTES]; /* of PGRAFT_WORKER_ERROR */
+} PgraftWorkerSnapshot;
+
+extern bool pgraft_create_shared(void);
+extern PgraftShared *pgraft_shared(void);
+extern bool pgraft_read_status(PgraftStatus *out);
+extern void pgraft_read_worker(PgraftWorkerSnapshot *out);
+extern int64 pgraft_lease_deadline_ns(void);
+extern PgraftWorkerState pgraft_worker_state(char *error);
+extern bool pgraft_worker_answers(PgraftWorkerState state);
+extern uint64 pgraft_worker_begin(void);
+extern void pgraft_worker_settled(void);
+extern bool pgraft_worker_is_starting(void);
+extern void pgraft_worker_failed(const char *error);
+extern void pgraft_worker_end(int code, Datum arg);
+
+/* ---- answers.c: the three questions, and times ---- */
+
+extern TimestampTz pgraft_timestamp_of_unix_us(int64 us);
+extern int64 pgraft_unix_us(TimestampTz time);
+extern int32 pgraft_leader_at(const PgraftStatus *status, int64 now_ns);
+extern void pgraft_answer(const PgraftWorkerSnapshot *look, int64 now_ns, PgraftAnswers *out);
+extern void pgraft_answers_without_core(bool ended, TimestampTz since, PgraftAnswers *out);
+extern void pgraft_fallback_health(PgraftWorkerState next, PgraftAnswers *out);
+
+/* ---- status_map.c: statuses as errors ---- */
+
+extern int	pgraft_sqlstate(int32 status);
+PGRAFT_NORETURN extern void pgraft_raise(int32 status, const char *message, const char *detail,
+						 const char *hint);
+PGRAFT_NORETURN extern void pgraft_raise_not_running(void);
+
+/* ---- clock.c ---- */
+
+extern int64 pgraft_boot_ms(void);
+extern int64 pgraft_now_ns(void);
+
+/* ---- role.c ---- */
+
+extern uint64 pgraft_pack_role(const char *role);
+extern uint64 pgraft_epoch_of(uint64 role);
+extern int32 pgraft_upstream_of(uint64 role);
+extern bool pgraft_has_role(void);
+extern bool pgraft_was_primary_since(uint64 epoch);
+
+/* ---- worker_slots.c ---- */
+
+/* Detail and hint, with the value of "max_worker_processes" and the least that would do. */
+#define PGRAFT_NO_ROOM \
+	"Other background workers already use all that \"max_worker_processes\" (%d) allows."
+#define PGRAFT_MAKE_ROOM \
+	"Set \"max_worker_processes\" to at least %d, more for parallel queries and other extensions, and restart the server."
+
+extern void pgraft_check_worker_slots(void);
+extern int	pgraft_needed_workers(void);
+
+#endif							/* PGRAFT_SHARED_H */

@@ -1,0 +1,100 @@
+/*
+ * torn_record.c
+ *	  Cuts off a record of which a standby has only the beginning, in one WAL file,
+ *	  and not the end, in the next.
+ *
+ * A primary whose disk is full, or that dies at such a moment, leaves its standbys
+ * with one.  If another server is the primary then, the record never comes, and its
+ * timeline goes on from where the record began.  But PostgreSQL asks for the next
+ * file only, finds something else there, and gives up for good: "invalid contrecord
+ * length", and a PANIC because the file before is missing on the new timeline.
+ * Without the beginning it asks for that file too.
+ *
+ * Nobody can have been told of a commit in such a record.
+ *
+ * Threading: the worker's main thread, while the startup process waits and no WAL is
+ * received.  It does not read the file again before a restart.
+ *
+ * On failure: false; the standby must not be told to follow.
+ */
+#include "wal/wal.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecord.h"
+#include "storage/fd.h"
+
+/* Where the record begins that comes next; WAL ends before the header of a page. */
+static XLogRecPtr
+next_record(XLogRecPtr end)
+{
+	if (XLogSegmentOffset(end, wal_segment_size) == 0)
+		return end + SizeOfXLogLongPHD;
+	return end % XLOG_BLCKSZ == 0 ? end + SizeOfXLogShortPHD : end;
+}
+
+static int
+open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags)
+{
+	char		path[MAXPGPATH];
+	XLogSegNo	segment;
+
+	XLByteToSeg(lsn, segment, wal_segment_size);
+	XLogFilePath(path, timeline, segment, wal_segment_size);
+	return open(path, flags | O_CLOEXEC);
+}
+
+/*
+ * Whether what follows the WAL that was replayed is such a record.  PostgreSQL asks for
+ * the next file only after this one's last page; a file that is used again has a page of
+ * an earlier position there.  A record's length does not count the headers of the pages
+ * that it continues on.
+ */
+static bool
+has_torn_record(XLogRecPtr end, TimeLineID timeline)
+{
+	XLogRecPtr	start = next_record(end);
+	uint32		offset = XLogSegmentOffset(start, wal_segment_size);
+	size_t		rest = (size_t) wal_segment_size - offset;
+	uint32		length;
+	XLogPageHeaderData last_page;
+	int			fd = open_wal(start, timeline, O_RDONLY);
+	bool		is_read = fd >= 0 && pread(fd, &length, sizeof(length), offset) == sizeof(length) &&
+		pread(fd, &last_page, sizeof(last_page), wal_segment_size - XLOG_BLCKSZ) == sizeof(last_page);
+
+	if (fd >= 0)
+		close(fd);
+	return is_read && last_page.xlp_pageaddr == start + rest - XLOG_BLCKSZ &&
+		length >= SizeOfXLogRecord && length > rest - rest / XLOG_BLCKSZ * SizeOfXLogShortPHD;
+}
+
+/*
+ * The same for a server that is replaying.  Only while it waits for more is that the end
+ * of its WAL.  The answer lasts as long as the startup process, which keeps what it has
+ * read whatever becomes of the file, or of this worker.
+ */
+bool
+pgraft_is_torn(XLogRecPtr end, TimeLineID timeline, bool is_waiting)
+{
+	XLogRecPtr *torn_at = &pgraft_shared()->gate.torn_at;
+
+	if (is_waiting && has_torn_record(end, timeline))
+		*torn_at = end;
+	return *torn_at != InvalidXLogRecPtr && *torn_at == end;
+}
+
+bool
+pgraft_cut_torn_record(XLogRecPtr end, TimeLineID timeline)
+{
+	XLogRecPtr	start = next_record(end);
+	uint32		offset = XLogSegmentOffset(start, wal_segment_size);
+	size_t		rest = (size_t) wal_segment_size - offset;
+	int			fd = open_wal(start, timeline, O_RDWR);
+	bool		is_cut = fd >= 0 &&
+		pwrite(fd, palloc0(rest), rest, offset) == (ssize_t) rest && pg_fsync(fd) == 0;
+
+	return (fd < 0 || close(fd) == 0) && is_cut;
+}

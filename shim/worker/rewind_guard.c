@@ -1,0 +1,114 @@
+/*
+ * rewind_guard.c
+ *	  Keeps pg_rewind away from a data_dir that lies in PostgreSQL's own.
+ *
+ * Why it is hard: pg_rewind makes a server's files those of another server, and
+ * pgraft's with them.  It would empty what this member remembers of its votes,
+ * and then end at the other member's socket, which it cannot read.  Nothing can
+ * be excluded.  But before it changes anything it compares what kind each thing
+ * is on both sides, and ends if one is a file here and a directory there.  So
+ * a member whose data_dir is outside has a file, and one whose data_dir is inside
+ * a directory of that name.  In there is an entry for each bit of node_id: a
+ * directory for 1, a file for 0.  Two such members differ in one at least.  Only
+ * where data_dir is outside on both sides pg_rewind finds nothing to object to.
+ *
+ * A server without pgraft has neither, and cannot be told from one that may be
+ * rewound.
+ *
+ * Threading: the worker's main thread, before the core starts.
+ *
+ * On failure: a warning; the member is as good without.
+ */
+#include "worker/worker.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/file_perm.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+
+/* pg_rewind names it in its error. */
+#define GUARD "pgraft_refuses_pg_rewind"
+
+#define NODE_ID_BITS 16
+
+static int
+remove_entry(const char *path)
+{
+	struct stat st;
+
+	if (lstat(path, &st) != 0)
+		return errno == ENOENT || errno == ENOTDIR ? 0 : -1;
+	return S_ISDIR(st.st_mode) ? rmdir(path) : unlink(path);
+}
+
+static int
+make_entry(const char *path, bool is_directory)
+{
+	int			fd;
+
+	if (is_directory)
+		return MakePGDirectory(path);
+	fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, pg_file_create_mode);
+	return fd < 0 ? -1 : close(fd);
+}
+
+/* What is there may be of the server that this one is a copy of. */
+static int
+place_entry(const char *path, bool is_directory)
+{
+	struct stat st;
+
+	if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode) == is_directory)
+		return 0;
+	return remove_entry(path) != 0 ? -1 : make_entry(path, is_directory);
+}
+
+/*
+ * Whether pg_rewind takes data_dir for a part of the server's own.  It does so
+ * also with a link in there that leads outside: it removes the link.
+ */
+static bool
+is_in_reach(void)
+{
+	return pgraft_data_dir_is_inside() ||
+		path_is_prefix_of_path(DataDir, pgraft_data_dir_path());
+}
+
+/* Has the entries of node_id's bits, or none. */
+static int
+handle_bits(bool is_placed)
+{
+	char		path[MAXPGPATH];
+	int			failed = 0;
+
+	for (int bit = 0; bit < NODE_ID_BITS && failed == 0; bit++)
+	{
+		snprintf(path, sizeof(path), "%s/%d", GUARD, bit);
+		failed = is_placed ? place_entry(path, (pgraft_node_id >> bit & 1) != 0) :
+			remove_entry(path);
+	}
+	return failed;
+}
+
+/*
+ * Places the guard.  Relative to the server's data directory, in which every
+ * process of it works.
+ */
+void
+pgraft_guard_from_rewind(void)
+{
+	int			failed;
+
+	if (is_in_reach())
+		failed = place_entry(GUARD, true) != 0 ? -1 : handle_bits(true);
+	else
+		failed = handle_bits(false) != 0 ? -1 : place_entry(GUARD, false);
+	if (failed != 0)
+		ereport(WARNING,
+				(errmsg("pgraft: [5] could not protect this member from pg_rewind: %m"),
+				 errdetail("\"%s\" could not be prepared. pg_rewind would destroy the contents of \"pgraft.data_dir\", here or on another member.",
+						   GUARD)));
+}
