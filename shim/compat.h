@@ -207,4 +207,24 @@ InitMaterializedSRF(FunctionCallInfo fcinfo, bits32 flags)
 #define pgraft_wake_senders() ((void) 0)
 #endif
 
+/* What follows the connection string where a WAL receiver connects. */
+#if PG_VERSION_NUM >= 170000
+#define PGRAFT_CONNECT_PARAMETERS \
+	bool replication, bool logical, bool must_use_password, const char *name, char **error
+#define PGRAFT_CONNECT_ARGUMENTS replication, logical, must_use_password, name, error
+#elif PG_VERSION_NUM >= 160000
+#define PGRAFT_CONNECT_PARAMETERS bool logical, bool must_use_password, const char *name, char **error
+#define PGRAFT_CONNECT_ARGUMENTS logical, must_use_password, name, error
+#else
+#define PGRAFT_CONNECT_PARAMETERS bool logical, const char *name, char **error
+#define PGRAFT_CONNECT_ARGUMENTS logical, name, error
+#endif
+
+/* Since 17 a worker of a standby connects with primary_conninfo to synchronize slots. */
+#if PG_VERSION_NUM >= 170000
+#define pgraft_is_slot_sync() (MyBackendType == B_SLOTSYNC_WORKER)
+#else
+#define pgraft_is_slot_sync() false
+#endif
+
 #endif							/* PGRAFT_COMPAT_H */

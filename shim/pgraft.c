@@ -38,6 +38,7 @@ startup_shmem(void)
 		previous_startup_hook();
 
 	pgraft_note_start();
+	pgraft_note_shutdown_checkpoint();
 	if (pgraft_create_shared())
 	{
 		pgraft_gate_init(&pgraft_shared()->gate);
@@ -77,6 +78,7 @@ _PG_init(void)
 			pgraft_rejoin_install();
 			pgraft_gate_install();
 			pgraft_check_streams();
+			pgraft_receiver_install();
 		}
 		pgraft_core_hold();
 		pgraft_register_worker();

@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			7u
+#define PGRAFT_ABI_VERSION			8u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -271,8 +271,9 @@ typedef enum PgraftOrderCode
 	PGRAFT_ORDER_SET_ROLE = 2,	/* whose standby to be, and whose to have */
 	PGRAFT_ORDER_PROMOTE = 3,
 	PGRAFT_ORDER_END_SESSIONS = 4,	/* those of clients */
-	PGRAFT_ORDER_JOIN = 5		/* become a standby: the worker ends, and the
+	PGRAFT_ORDER_JOIN = 5,		/* become a standby: the worker ends, and the
 								 * server restarts inside its postmaster */
+	PGRAFT_ORDER_SET_TOKENS = 6 /* by what members are known when they connect */
 } PgraftOrderCode;
 
 /* How a server becomes a standby. */
@@ -289,6 +290,8 @@ typedef enum PgraftJoin
 typedef struct PgraftOrder
 {
 	int64_t		epoch;			/* SET_ROLE: of the role */
+	uint64_t	tokens[PGRAFT_MAX_STANDBYS];	/* SET_TOKENS: of members; 0 = its
+												 * release has none */
 	int32_t		code;			/* PgraftOrderCode */
 	int32_t		upstream;		/* node id of the primary to follow; 0 = none */
 	int32_t		join;			/* PgraftJoin */
@@ -318,6 +321,8 @@ typedef struct PgraftDatabase
 	uint64_t	oldest_lsn;		/* of a primary: that a standby can still get */
 	uint64_t	needed_lsn;		/* of an incomplete standby: up to where its data
 								 * needs WAL; 0 = its own WAL says so */
+	uint64_t	started_lsn;	/* of a primary: end of the WAL that it began with */
+	uint64_t	token;			/* that its WAL receiver connects with */
 	int64_t		role_epoch;		/* of SET_ROLE, as far as it is in force */
 	int64_t		lag_ms;			/* of a standby: age of the last commit that it has
 								 * replayed, if it has received newer ones */
@@ -338,6 +343,11 @@ typedef struct PgraftDatabase
 	int32_t		is_archive_paused;	/* 0 or 1: of a standby, see archived_wal.c */
 	int32_t		is_incomplete;	/* 0 or 1: a standby that was copied or rewound,
 								 * and has not the WAL yet that its data needs */
+	int32_t		is_delayed;		/* 0 or 1: a standby whose replay somebody has
+								 * delayed or paused */
+	int32_t		is_recovered;	/* 0 or 1: its data comes from a recovery that
+								 * somebody has ordered, such as to a point in time */
+	int32_t		unarchived;		/* WAL files that wait for its archiver */
 	int32_t		needed_timeline;	/* that needed_lsn is on */
 	int32_t		status;			/* PgraftStatusCode of the order */
 	int32_t		standby_count;	/* of a primary: members that follow it */

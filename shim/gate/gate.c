@@ -396,7 +396,7 @@ after_authentication(Port *port, int status)
 	if (status != STATUS_OK || pgraft_admit_copy(port->application_name))
 		return;
 	if (am_walsender)
-		pgraft_admit_standby(port->application_name);
+		pgraft_admit_standby(port->application_name, port->cmdline_options);
 	else if ((PGRAFT_PERMIT_END(permit) == 0 || (permit & PGRAFT_PERMIT_HELD)) &&
 			 !RecoveryInProgress() &&
 			 !(port->cmdline_options != NULL &&

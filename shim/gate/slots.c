@@ -19,6 +19,8 @@
 #include "storage/lwlock.h"
 #include "utils/memutils.h"
 
+#define EVICTION_LIMIT_MS 1000
+
 /* The last order, whose members keep their slots, and whether another slot was in use. */
 static PgraftOrder last_order;
 static bool is_any_left = false;
@@ -33,14 +35,33 @@ is_useless(const char *name)
 		(XLogRecPtrIsInvalid(slot->data.restart_lsn) || pgraft_is_invalidated(slot));
 }
 
+/* Ends the sender that has the slot: a connection that was lost, or a copy of the member. */
+static void
+evict_holder(const char *name)
+{
+	ReplicationSlot *slot = SearchNamedReplicationSlot(name, true);
+	pid_t		holder = slot == NULL ? 0 : slot->active_pid;
+	int64		give_up_ms = pgraft_boot_ms() + EVICTION_LIMIT_MS;
+
+	if (holder == 0 || kill(holder, SIGTERM) != 0)
+		return;
+	ConditionVariablePrepareToSleep(&slot->active_cv);
+	while (slot->active_pid == holder && pgraft_boot_ms() < give_up_ms)
+		(void) ConditionVariableTimedSleep(&slot->active_cv, EVICTION_LIMIT_MS, PG_WAIT_EXTENSION);
+	ConditionVariableCancelSleep();
+}
+
 /*
- * Called when a member connects to get WAL.
+ * Called when a member connects to get WAL.  One that has proven who it is takes its slot
+ * from whoever has it.
  */
 void
-pgraft_make_slot(int32 node_id)
+pgraft_make_slot(int32 node_id, bool may_evict)
 {
 	char	   *name = psprintf(PGRAFT_SLOT_NAME, (unsigned int) node_id);
 
+	if (may_evict)
+		evict_holder(name);
 	if (is_useless(name))
 		ReplicationSlotDrop(name, true);
 	if (SearchNamedReplicationSlot(name, true) != NULL)
@@ -58,7 +79,8 @@ is_kept(const char *name)
 {
 	unsigned int node_id;
 
-	if (sscanf(name, PGRAFT_SLOT_NAME, &node_id) != 1)
+	if (sscanf(name, PGRAFT_SLOT_NAME, &node_id) != 1 ||
+		strcmp(name, psprintf(PGRAFT_SLOT_NAME, node_id)) != 0)
 		return true;
 	for (int i = 0; i < last_order.member_count; i++)
 		if (last_order.members[i] == (int32) node_id)

@@ -7,6 +7,11 @@
  * may have diverged, and all that a standby says is a position, which would be
  * taken for a confirmation.
  *
+ * A name proves nothing: every role may choose it, and every backup has it.  So the member
+ * also presents its token (receiver.c), which the leader has told this server.  A
+ * connection that is refused changes nothing.  Members of release 1.1 have no token, and
+ * its leaders pass none on: such a member is taken by its name, unless it is connected.
+ *
  * The synchronous standbys are a set of places in a table, so that a backend reads
  * them, and how many are needed, as one word.
  *
@@ -20,6 +25,7 @@
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
+#include "utils/formatting.h"
 
 #define NEEDED(quorum) ((int) ((quorum) >> PGRAFT_MAX_STANDBYS))
 
@@ -30,9 +36,9 @@ pgraft_standbys_init(PgraftStandbys *standbys)
 	SpinLockInit(&standbys->lock);
 }
 
-/* The place of a member, which is given one if it has none; -1 = all are taken. */
+/* The place of a member, which may be given one; -1 = it has none. */
 static int
-place_of(int32 node_id)
+place_of(int32 node_id, bool may_add)
 {
 	PgraftStandbys *standbys = &pgraft_shared()->gate.standbys;
 	int			place = -1;
@@ -40,7 +46,7 @@ place_of(int32 node_id)
 	SpinLockAcquire(&standbys->lock);
 	for (int i = 0; i < PGRAFT_MAX_STANDBYS && place < 0; i++)
 	{
-		if (standbys->places[i].node_id == 0)
+		if (may_add && standbys->places[i].node_id == 0)
 			standbys->places[i].node_id = node_id;
 		if (standbys->places[i].node_id == node_id)
 			place = i;
@@ -79,46 +85,6 @@ pgraft_admit_copy(const char *application_name)
 	return true;
 }
 
-/*
- * Called in the process that will send WAL to whoever has connected.  Others than
- * members are none of pgraft's business.
- */
-void
-pgraft_admit_standby(const char *application_name)
-{
-	uint64		permit = __atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST);
-	unsigned int node_id;
-	unsigned long long epoch;
-	int			place;
-
-	forget_process(MyProcPid);
-	if (application_name == NULL ||
-		sscanf(application_name, PGRAFT_STANDBY_NAME, &node_id, &epoch) != 2)
-		return;
-
-	/* A server that was detached goes on sending to those that follow it. */
-	if (RecoveryInProgress() || (PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED &&
-								 epoch != PGRAFT_PERMIT_EPOCH(permit)))
-		ereport(FATAL,
-				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("pgraft: node %u asks for the primary of epoch %llu, but this server is not that primary",
-						node_id, epoch)));
-	place = place_of((int32) node_id);
-	if (place < 0)
-		ereport(FATAL,
-				(errcode(ERRCODE_TOO_MANY_CONNECTIONS),
-				 errmsg("pgraft: more than %d members have followed this server since its start",
-						PGRAFT_MAX_STANDBYS)));
-
-	/*
-	 * Before the slot, which takes a while: a member that connects twice would end up
-	 * with the process of its first connection, and not be counted.
-	 */
-	__atomic_store_n(&pgraft_shared()->gate.standbys.places[place].pid, MyProcPid,
-					 __ATOMIC_RELEASE);
-	pgraft_make_slot((int32) node_id);
-}
-
 /* The process that sends to the standby in a place, with its lock; NULL = there is none. */
 static WalSnd *
 lock_sender(PgraftStandby *standby)
@@ -137,6 +103,121 @@ lock_sender(PgraftStandby *standby)
 		SpinLockRelease(&sender->mutex);
 	}
 	return NULL;
+}
+
+static bool
+is_connected(PgraftStandby *standby)
+{
+	WalSnd	   *sender = lock_sender(standby);
+
+	if (sender != NULL)
+		SpinLockRelease(&sender->mutex);
+	return sender != NULL;
+}
+
+/* With the lock.  Only a member that has a token can be told from another connection. */
+static bool
+is_genuine(const PgraftStandbys *standbys, const PgraftStandby *standby, uint64 presented)
+{
+	return !standbys->has_tokens ||
+		(standby->is_member && (standby->token == 0 || standby->token == presented));
+}
+
+/* Makes this process the sender of a member; false if the client is not that member. */
+static bool
+claim_place(int32 node_id, uint64 presented, bool *is_proven)
+{
+	PgraftStandbys *standbys = &pgraft_shared()->gate.standbys;
+	int			place = place_of(node_id, !standbys->has_tokens);
+	PgraftStandby *standby = &standbys->places[Max(place, 0)];
+	bool		is_taken = is_connected(standby);
+	bool		is_claimed;
+
+	SpinLockAcquire(&standbys->lock);
+	*is_proven = standbys->has_tokens && standby->token != 0;
+	is_claimed = place >= 0 && is_genuine(standbys, standby, presented) && (*is_proven || !is_taken);
+	if (is_claimed)
+	{
+		standby->presented = presented;
+		__atomic_store_n(&standby->pid, MyProcPid, __ATOMIC_RELEASE);
+	}
+	SpinLockRelease(&standbys->lock);
+	return is_claimed;
+}
+
+/*
+ * Called in the process that will send WAL to whoever has connected.  Others than
+ * members are none of pgraft's business.  PostgreSQL has not checked the role's
+ * REPLICATION attribute yet.
+ */
+void
+pgraft_admit_standby(const char *application_name, const char *options)
+{
+	uint64		permit = __atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST);
+	const char *token = options == NULL ? NULL : strstr(options, PGRAFT_TOKEN_OPTION);
+	bool		is_managed = PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED;
+	unsigned int node_id;
+	unsigned long long epoch;
+	bool		is_proven;
+
+	forget_process(MyProcPid);
+
+	/* PostgreSQL compares the names of synchronous standbys without regard to case. */
+	if (application_name == NULL ||
+		sscanf(asc_tolower(application_name, strlen(application_name)), PGRAFT_STANDBY_NAME,
+			   &node_id, &epoch) != 2)
+		return;
+
+	/* A server that was detached goes on sending to those that follow it. */
+	if (RecoveryInProgress() || (is_managed && epoch != PGRAFT_PERMIT_EPOCH(permit)))
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("pgraft: node %u asks for the primary of epoch %llu, but this server is not that primary",
+						node_id, epoch)));
+	if (am_db_walsender || node_id == 0 || node_id > PG_UINT16_MAX ||
+		!claim_place((int32) node_id,
+					 token == NULL ? 0 : strtoull(token + strlen(PGRAFT_TOKEN_OPTION), NULL, 16),
+					 &is_proven))
+		ereport(FATAL,
+				(errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+				 errmsg("pgraft: this connection has the name of node %u, but does not come from that member", node_id),
+				 errdetail("A member is admitted as soon as the leader has heard of its start."),
+				 errhint("If this is a copy or a backup of a member, remove \"primary_conninfo\" and \"primary_slot_name\" from its postgresql.auto.conf.")));
+	pgraft_make_slot((int32) node_id, is_proven);
+}
+
+/*
+ * From now on these are the members, and only they connect under their names.  Without
+ * any, as after pgraft_detach(), names count again.
+ */
+void
+pgraft_set_tokens(const PgraftOrder *order)
+{
+	PgraftStandbys *standbys = &pgraft_shared()->gate.standbys;
+
+	for (int i = 0; i < order->member_count; i++)
+		(void) place_of(order->members[i], true);
+	SpinLockAcquire(&standbys->lock);
+	standbys->has_tokens = order->member_count > 0;
+	SpinLockRelease(&standbys->lock);
+	for (int place = 0; place < PGRAFT_MAX_STANDBYS; place++)
+	{
+		PgraftStandby *standby = &standbys->places[place];
+		bool		was_connected = is_connected(standby);
+		int			i = 0;
+		pid_t		stranger = 0;
+
+		while (i < order->member_count && order->members[i] != standby->node_id)
+			i++;
+		SpinLockAcquire(&standbys->lock);
+		standby->is_member = i < order->member_count;
+		standby->token = standby->is_member ? order->tokens[i] : 0;
+		if (standby->is_member && !is_genuine(standbys, standby, standby->presented))
+			stranger = __atomic_exchange_n(&standby->pid, 0, __ATOMIC_ACQ_REL);
+		SpinLockRelease(&standbys->lock);
+		if (stranger != 0 && was_connected)
+			(void) kill(stranger, SIGTERM);
+	}
 }
 
 static XLogRecPtr
@@ -225,7 +306,7 @@ pgraft_set_quorum(int needed, const int32 *node_ids, int count)
 
 	for (int i = 0; i < count; i++)
 	{
-		int			place = place_of(node_ids[i]);
+		int			place = place_of(node_ids[i], true);
 
 		if (place < 0)
 			return false;

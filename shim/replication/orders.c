@@ -179,6 +179,9 @@ pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
 		case PGRAFT_ORDER_SET_ROLE:
 			set_role(order, seen);
 			break;
+		case PGRAFT_ORDER_SET_TOKENS:
+			pgraft_set_tokens(order);
+			break;
 		case PGRAFT_ORDER_PROMOTE:
 			promote(seen);
 			break;

@@ -2,7 +2,7 @@
  * primary_wal.c
  *	  Where a primary's WAL begins and ends, for the standbys that need it.
  *
- * Threading: the worker's main thread.
+ * Threading: the worker's main thread; the postmaster reads the control file for it.
  *
  * On failure: a directory that cannot be read is logged, and counts as empty.
  */
@@ -10,7 +10,39 @@
 
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
 #include "storage/fd.h"
+
+/* Where the WAL ends if the server was shut down cleanly before this start. */
+static XLogRecPtr shutdown_end = InvalidXLogRecPtr;
+
+/*
+ * In the postmaster, before each recovery.  After a clean shutdown nothing is replayed,
+ * and PostgreSQL does not keep where it has begun to write.
+ */
+void
+pgraft_note_shutdown_checkpoint(void)
+{
+	bool		is_crc_right;
+	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
+	XLogRecPtr	next_page = control->checkPoint - control->checkPoint % XLOG_BLCKSZ + XLOG_BLCKSZ;
+
+	shutdown_end = control->checkPoint +
+		MAXALIGN(SizeOfXLogRecord + SizeOfXLogRecordDataHeaderShort + sizeof(CheckPoint));
+	if (shutdown_end > next_page)
+		shutdown_end += next_page % control->xlog_seg_size == 0 ? SizeOfXLogLongPHD : SizeOfXLogShortPHD;
+	pfree(control);
+}
+
+/* Where the WAL ended that a primary has found at its start, or at its promotion. */
+XLogRecPtr
+pgraft_started_lsn(void)
+{
+	XLogRecPtr	replayed = GetXLogReplayRecPtr(NULL);
+
+	return XLogRecPtrIsInvalid(replayed) ? shutdown_end : replayed;
+}
 
 /* The first WAL file that is still there, whatever timeline it is of. */
 XLogRecPtr

@@ -16,6 +16,11 @@ extern void pgraft_role_init(PgraftGate *gate);
 extern void pgraft_note_promotion(void);
 extern void pgraft_look_at_database(PgraftDatabase *seen);
 
+/* ---- receiver.c ---- */
+
+extern void pgraft_receiver_install(void);
+extern uint64 pgraft_own_token(void);
+
 /* ---- sessions.c ---- */
 
 extern int	pgraft_signal_sessions(int signal);
@@ -38,6 +43,8 @@ extern bool pgraft_alter_system(const PgraftSetting *settings, int count, bool *
 
 /* ---- primary_wal.c ---- */
 
+extern void pgraft_note_shutdown_checkpoint(void);
+extern XLogRecPtr pgraft_started_lsn(void);
 extern XLogRecPtr pgraft_find_oldest_wal(void);
 extern XLogRecPtr pgraft_flush_whole_records(void);
 

@@ -195,6 +195,7 @@ look_at_primary(PgraftDatabase *seen)
 		next_look_ms = pgraft_boot_ms() + OLDEST_WAL_MS;
 	}
 	seen->oldest_lsn = oldest;
+	seen->started_lsn = pgraft_started_lsn();
 
 	/* While no commit may begin, what is left is the end of those that were rolled back. */
 	if (__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_ACQUIRE) & PGRAFT_PERMIT_HELD)
@@ -222,6 +223,7 @@ pgraft_look_at_database(PgraftDatabase *seen)
 	seen->role_upstream = pgraft_upstream_of(role);
 	seen->committing = (int32) pg_atomic_read_u32(&gate->committing);
 	seen->sessions = pgraft_signal_sessions(0);
+	seen->token = pgraft_own_token();
 	seen->port = PostPortNumber;
 	seen->crashes = pgraft_count_crashes();
 	if (state == RECOVERY_STATE_ARCHIVE)

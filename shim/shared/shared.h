@@ -45,13 +45,17 @@ typedef struct PgraftStandby
 {
 	int32		node_id;
 	pid_t		pid;			/* of the process that sends WAL to it */
+	bool		is_member;		/* the leader has named it, with: */
+	uint64		token;			/* what it must connect with; 0 = nothing */
+	uint64		presented;		/* what the connection of pid came with */
 } PgraftStandby;
 
 typedef struct PgraftStandbys
 {
 	pg_atomic_uint64 quorum;	/* a bit for each place that counts; above them how
 								 * many are needed */
-	slock_t		lock;			/* for node ids */
+	slock_t		lock;			/* for all below; backends read pids without it */
+	bool		has_tokens;		/* not while every leader was of release 1.1 */
 	PgraftStandby places[PGRAFT_MAX_STANDBYS];
 } PgraftStandbys;
 

@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 7;
+    public const uint Version = 8;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -23,6 +23,7 @@ internal enum AbiOrder
     Promote = 3,
     EndSessions = 4,
     Join = 5,
+    SetTokens = 6,
 }
 
 internal enum AbiLogLevel
@@ -104,6 +105,7 @@ internal unsafe struct PgraftConfig
 internal unsafe struct PgraftOrder
 {
     public long Epoch;
+    public fixed ulong Tokens[Abi.MaxStandbys];
     public int Code;
     public int Upstream;
     public int Join;
@@ -123,6 +125,8 @@ internal unsafe struct PgraftDatabase
     public ulong ReplayedLsn;
     public ulong OldestLsn;
     public ulong NeededLsn;
+    public ulong StartedLsn;
+    public ulong Token;
     public long RoleEpoch;
     public long LagMs;
     public long StalledMs;
@@ -139,6 +143,9 @@ internal unsafe struct PgraftDatabase
     public int IsTorn;
     public int IsArchivePaused;
     public int IsIncomplete;
+    public int IsDelayed;
+    public int IsRecovered;
+    public int Unarchived;
     public int NeededTimeline;
     public int Status;
     public int StandbyCount;

@@ -262,6 +262,7 @@ print_order(void)
 {
 	STRUCT(PgraftOrder);
 	FIELD(PgraftOrder, epoch);
+	FIELD(PgraftOrder, tokens);
 	FIELD(PgraftOrder, code);
 	FIELD(PgraftOrder, upstream);
 	FIELD(PgraftOrder, join);
@@ -282,6 +283,8 @@ print_database(void)
 	FIELD(PgraftDatabase, replayed_lsn);
 	FIELD(PgraftDatabase, oldest_lsn);
 	FIELD(PgraftDatabase, needed_lsn);
+	FIELD(PgraftDatabase, started_lsn);
+	FIELD(PgraftDatabase, token);
 	FIELD(PgraftDatabase, role_epoch);
 	FIELD(PgraftDatabase, lag_ms);
 	FIELD(PgraftDatabase, stalled_ms);
@@ -298,6 +301,9 @@ print_database(void)
 	FIELD(PgraftDatabase, is_torn);
 	FIELD(PgraftDatabase, is_archive_paused);
 	FIELD(PgraftDatabase, is_incomplete);
+	FIELD(PgraftDatabase, is_delayed);
+	FIELD(PgraftDatabase, is_recovered);
+	FIELD(PgraftDatabase, unarchived);
 	FIELD(PgraftDatabase, needed_timeline);
 	FIELD(PgraftDatabase, status);
 	FIELD(PgraftDatabase, standby_count);
@@ -315,6 +321,7 @@ print_order_codes(void)
 	CONSTANT(PGRAFT_ORDER_PROMOTE);
 	CONSTANT(PGRAFT_ORDER_END_SESSIONS);
 	CONSTANT(PGRAFT_ORDER_JOIN);
+	CONSTANT(PGRAFT_ORDER_SET_TOKENS);
 }
 
 static void

@@ -77,7 +77,7 @@ internal sealed partial class DatabaseMember : IAsyncDisposable
 
     public void Start()
     {
-        _record = MemberRecord.Read(_nodeOptions.DataDirectory);
+        _record = MemberRecordFile.Read(_nodeOptions.DataDirectory);
         LearnOfRestore();
         _node.StatusChanged += OnStatusChanged;
         _running = Task.Run(RunAsync);
@@ -107,7 +107,7 @@ internal sealed partial class DatabaseMember : IAsyncDisposable
         await _turn.WaitAsync(_stopping.Token).ConfigureAwait(false);
         try
         {
-            MemberRecord.Delete(_nodeOptions.DataDirectory);
+            MemberRecordFile.Delete(_nodeOptions.DataDirectory);
             _record = null;
             ForgetRestore();
             if ((await _database.LookAsync().ConfigureAwait(false)).Role == ServerRole.Primary)

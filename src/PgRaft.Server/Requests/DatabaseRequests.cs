@@ -48,14 +48,24 @@ internal sealed class DatabaseRequests(
     /// <summary>What is agreed, as this member has it.</summary>
     public ValueTask GetFailoverAsync(RequestContext context, ResponseBuilder response)
     {
-        context.Arguments(0).End();
+        // The function of release 1.1 has no argument, and one column less.
+        bool hasInForce = context.Header.ValueCount > 0;
+        var arguments = context.Arguments(hasInForce ? 1 : 0);
+        hasInForce = hasInForce && arguments.ReadBool();
+        arguments.End();
         var state = leader.RequireManaged();
-        response.Rows(9).Int64(state.Epoch).Text(state.Phase.ToString().ToLowerInvariant())
+        response.Rows(hasInForce ? 10 : 9).Int64(state.Epoch)
+            .Text(state.Phase.ToString().ToLowerInvariant())
             .Int32(state.Primary).Int32(state.Successor == 0 ? null : state.Successor)
             .Text(state.Mode.ToString().ToLowerInvariant()).Int32(state.NeededStandbys)
             .Int64(state.FailoverAfterMs)
             .Int64(state.PausedUntilMs == 0 ? null : state.PausedUntilMs)
             .Int64(state.MaxLagBytes);
+        if (hasInForce)
+        {
+            response.Int32(state.Quorums[^1].Needed);
+        }
+
         return ValueTask.CompletedTask;
     }
 

@@ -12,7 +12,7 @@ public sealed class MemberRecordTests : IDisposable
     private readonly string _directory =
         Directory.CreateTempSubdirectory("pgraft").FullName;
 
-    private string File => Path.Combine(_directory, MemberRecord.FileName);
+    private string File => Path.Combine(_directory, MemberRecordFile.FileName);
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
@@ -23,7 +23,7 @@ public sealed class MemberRecordTests : IDisposable
             AppContext.BaseDirectory, "../../../golden/database_v1.json")).Trim();
         System.IO.File.WriteAllText(File, golden);
 
-        var record = MemberRecord.Read(_directory)!;
+        var record = MemberRecordFile.Read(_directory)!;
         record.Write(_directory);
 
         Assert.Equal(
@@ -40,7 +40,7 @@ public sealed class MemberRecordTests : IDisposable
     {
         System.IO.File.WriteAllText(File, "{\"system_id\":76");
 
-        var error = Assert.Throws<PgraftException>(() => MemberRecord.Read(_directory));
+        var error = Assert.Throws<PgraftException>(() => MemberRecordFile.Read(_directory));
 
         Assert.Equal(StatusCode.IoError, error.Code);
         Assert.Contains(File, error.Message, StringComparison.Ordinal);

@@ -42,7 +42,7 @@ public sealed class RestartingMemberTests : IDisposable
 
         await using var member = await HeardWhileRestartingAsync(script);
 
-        Assert.Equal(0, MemberRecord.Read(_directory)!.ReportedEpoch);
+        Assert.Equal(0, MemberRecordFile.Read(_directory)!.ReportedEpoch);
     }
 
     private async Task<DatabaseMember> HeardWhileRestartingAsync(ScriptedLeader script)

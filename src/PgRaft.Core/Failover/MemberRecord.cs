@@ -1,0 +1,29 @@
+// What a member must not forget about its database: the newest epoch that it knows, what it has
+// promised, and where its timelines come from. The names of the properties are stored.
+// Threading: immutable. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <summary>The content of a member's file "database".</summary>
+public sealed record MemberRecord
+{
+    /// <summary>PostgreSQL's identifier of the database cluster.</summary>
+    public ulong SystemId { get; init; }
+
+    /// <summary>The newest epoch that this member has acted on.</summary>
+    public long Epoch { get; init; }
+
+    /// <summary>The vacant epoch in which it has promised to leave the ones before, and how far its
+    /// WAL agreed with the registered timelines then.</summary>
+    public long ReportedEpoch { get; init; }
+
+    /// <summary>See <see cref="ReportedEpoch"/>.</summary>
+    public ulong ReportedLsn { get; init; }
+
+    /// <summary>The timelines that its data went through as a member. Others were begun by hand.
+    /// </summary>
+    public IReadOnlyList<Timeline> Line { get; init; } = [];
+
+    /// <summary>Those of the primary that this server was told to follow: it gets their WAL from
+    /// the moment that it connects.</summary>
+    public IReadOnlyList<Timeline> Following { get; init; } = [];
+}
