@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes a second private PostgreSQL beside the staged one, in which pgraft is what
-# the next release could be: protocol and data versions one higher, version 1.2,
+# the next release could be: protocol and data versions one higher, version 1.3,
 # an update script for the extension.  For the tests of upgrades.
 #
 #	build/stage-next.sh
@@ -16,19 +16,6 @@
 readonly NEXT_STAGE=$PGRAFT_STAGE-next
 readonly RELEASE=$PGRAFT_ROOT/tests/PgRaft.Upgrade.Tests/NextRelease
 
-share_postgres()
-{
-    local directory
-    rm -rf -- "$NEXT_STAGE"
-    for directory in "$("$PG_CONFIG" --bindir)" "$("$PG_CONFIG" --pkglibdir)" "$("$PG_CONFIG" --sharedir)"; do
-        mkdir -p "$NEXT_STAGE$directory"
-        cp -al "$PGRAFT_STAGE$directory/." "$NEXT_STAGE$directory/"
-    done
-
-    # A link that is written through would change the staged release too.
-    find "$NEXT_STAGE" -name 'pgraft*' -type f -delete
-}
-
 install_next()
 {
     local extension
@@ -36,15 +23,14 @@ install_next()
     say "stage-next: installing the next release"
     make -C "$PGRAFT_ROOT" --no-print-directory install NEXT=1 \
         DESTDIR="$NEXT_STAGE" PG_CONFIG="$PG_CONFIG" >&2
-    install -m 644 "$RELEASE/pgraft--1.1--1.2.sql" "$extension/"
-    sed -i "s/^default_version = .*/default_version = '1.2'/" "$extension/pgraft.control"
+    install -m 644 "$RELEASE/pgraft--1.2--1.3.sql" "$extension/"
+    sed -i "s/^default_version = .*/default_version = '1.3'/" "$extension/pgraft.control"
     chmod -R a+rX "$NEXT_STAGE"
 }
 
 main()
 {
-    [ -d "$PGRAFT_STAGE" ] || die "$PGRAFT_STAGE is not there; run build/stage.sh first"
-    share_postgres
+    "$PGRAFT_ROOT/build/stage.sh" --share "$NEXT_STAGE"
     install_next
     printf '%s%s\n' "$NEXT_STAGE" "$("$PG_CONFIG" --bindir)"
 }

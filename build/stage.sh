@@ -3,6 +3,7 @@
 # that tests and the demo need no root and change nothing outside the tree.
 #
 #	build/stage.sh
+#	build/stage.sh --share DIR	hard links to the staged PostgreSQL, for another pgraft
 #
 # The copy keeps the absolute layout below the stage (PGRAFT_STAGE, default
 # artifacts/stage): PostgreSQL finds its libraries and share directory relative
@@ -134,8 +135,27 @@ check_stage()
     say "stage: checked with a throwaway server"
 }
 
+share_postgres()
+{
+    local directory
+    [ -d "$PGRAFT_STAGE" ] || die "$PGRAFT_STAGE is not there; run build/stage.sh first"
+    [[ $1 == "$PGRAFT_STAGE"-* ]] || die "the name of $1 must begin with $PGRAFT_STAGE-"
+    rm -rf -- "$1"
+    for directory in "$("$PG_CONFIG" --bindir)" "$("$PG_CONFIG" --pkglibdir)" "$("$PG_CONFIG" --sharedir)"; do
+        mkdir -p "$1$directory"
+        cp -al "$PGRAFT_STAGE$directory/." "$1$directory/"
+    done
+
+    # A link that is written through would change the staged release too.
+    find "$1" -name 'pgraft*' -type f -delete
+}
+
 main()
 {
+    if [ "${1:-}" = --share ]; then
+        share_postgres "${2:?--share needs a directory}"
+        return
+    fi
     require_postgres
     stage_postgres
     stage_pgraft

@@ -9,7 +9,7 @@
 name: pgraft
 
 x-member: &member
-  image: pgraft:1.1
+  image: pgraft:1.2
   build:
     context: ..
     dockerfile: docker/Dockerfile

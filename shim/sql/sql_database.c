@@ -18,10 +18,11 @@
 #include "utils/timestamp.h"
 
 #define CLUSTER_COLUMNS 8
-#define FAILOVER_COLUMNS 9
+#define FAILOVER_COLUMNS 10
 
 PG_FUNCTION_INFO_V1(pgraft_get_cluster);
 PG_FUNCTION_INFO_V1(pgraft_get_failover);
+PG_FUNCTION_INFO_V1(pgraft_get_failover_state);
 PG_FUNCTION_INFO_V1(pgraft_switchover);
 PG_FUNCTION_INFO_V1(pgraft_failover);
 PG_FUNCTION_INFO_V1(pgraft_maintenance);
@@ -37,12 +38,23 @@ pgraft_get_cluster(PG_FUNCTION_ARGS)
 	return pgraft_return_set(fcinfo, &request, CLUSTER_COLUMNS);
 }
 
+/* As release 1.1 declared it: without the last column. */
 Datum
 pgraft_get_failover(PG_FUNCTION_ARGS)
 {
 	PgraftRequest request;
 
 	pgraft_request_init(&request, PGRAFT_REQ_GET_FAILOVER, false, "get the rules of failover");
+	return pgraft_return_set(fcinfo, &request, FAILOVER_COLUMNS - 1);
+}
+
+Datum
+pgraft_get_failover_state(PG_FUNCTION_ARGS)
+{
+	PgraftRequest request;
+
+	pgraft_request_init(&request, PGRAFT_REQ_GET_FAILOVER, false, "get the rules of failover");
+	pgraft_add_bool(&request, true);
 	return pgraft_return_set(fcinfo, &request, FAILOVER_COLUMNS);
 }
 

@@ -1,5 +1,5 @@
-// The releases the tests have: the staged one, the next one (build/stage-next.sh), and one after
-// that, which has dropped the protocol of today.
+// The releases the tests have: the previous one (build/stage-previous.sh), the staged one, the next
+// one (build/stage-next.sh), and one after that, which has dropped the protocol of today.
 //
 // Threading: no state. Failure: a release that was not staged throws, with what to run.
 
@@ -7,10 +7,14 @@ namespace PgRaft.Upgrade.Tests;
 
 internal static class Releases
 {
-    public const string NowVersion = "1.1";
-    public const string NextVersion = "1.2";
+    public const string PreviousVersion = "1.1";
+    public const string NowVersion = "1.2";
+    public const string NextVersion = "1.3";
 
     private static readonly Lazy<string> LazyNext = new(FindNext);
+
+    /// <summary>The bin directory of the previous release; null = it was not staged.</summary>
+    public static string? Previous => Find("PGRAFT_PREVIOUS_BINDIR", "stage-previous");
 
     /// <summary>The bin directory of the release in the tree.</summary>
     public static string Now => TestRun.BinDirectory;
@@ -37,21 +41,23 @@ internal static class Releases
         return directory;
     }
 
-    private static string FindNext()
+    private static string FindNext() => Find("PGRAFT_NEXT_BINDIR", "stage-next")
+        ?? throw new InvalidOperationException(
+            "The next release is not staged: run build/stage-next.sh first.");
+
+    private static string? Find(string variable, string folder)
     {
-        var given = Environment.GetEnvironmentVariable("PGRAFT_NEXT_BINDIR");
+        var given = Environment.GetEnvironmentVariable(variable);
         if (!string.IsNullOrEmpty(given))
         {
             return given;
         }
 
-        var stage = Path.Combine(TestRun.Top, "artifacts", "stage-next");
+        var stage = Path.Combine(TestRun.Top, "artifacts", folder);
         var server = Directory.Exists(stage)
             ? Directory.EnumerateFiles(stage, "initdb", SearchOption.AllDirectories)
                 .FirstOrDefault()
             : null;
-        return Path.GetDirectoryName(server)
-            ?? throw new InvalidOperationException(
-                "The next release is not staged: run build/stage-next.sh first.");
+        return Path.GetDirectoryName(server);
     }
 }

@@ -47,7 +47,8 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft_recover_cluster(''other-cluster'')'),
 	('pgraft_health_check()'), ('pgraft.get_health()'), ('pgraft.get_endpoint_health()'),
 	('pgraft.get_findings()'), ('pgraft.get_leadership_changes()'),
-	('pgraft.get_cluster()'), ('pgraft.get_failover()'), ('pgraft_switchover(2)'), ('pgraft_failover(true)'),
+	('pgraft.get_cluster()'), ('pgraft.get_failover()'), ('pgraft.get_failover_state()'),
+	('pgraft_switchover(2)'), ('pgraft_failover(true)'),
 	('pgraft_maintenance(''1 min'')'), ('pgraft_configure_failover(''sync'')'),
 	('pgraft_detach()');
 \pset format unaligned
