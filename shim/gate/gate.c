@@ -15,8 +15,9 @@
  *
  * Why it is hard: after the commit record no error may be thrown, because the
  * server would panic.  PostgreSQL's own wait for synchronous standbys also ends
- * when the query is cancelled or the list of standbys is emptied, and counts as
- * success then; so the second look goes by their positions.
+ * when the session is terminated or the list of standbys is emptied, and counts as
+ * success then; so the second look goes by their positions.  What other sessions see
+ * meanwhile is in unconfirmed.c, and who may read in reads.c.
  *
  * Threading: backends, each on its own; the worker's main thread hands on what the
  * core did to the permit.
@@ -31,7 +32,6 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "libpq/auth.h"
 #include "libpq/libpq-be.h"
 #include "nodes/parsenodes.h"
 #include "replication/logicalworker.h"
@@ -39,54 +39,32 @@
 #include "replication/walsender.h"
 #include "tcop/utility.h"
 
-/* How long a commit waits for a permit, or for standbys after the commit record. */
-#define WAIT_LIMIT_MS 5000
-
-/* How often it looks at standbys whose confirmation wakes nobody. */
-#define STANDBY_LOOK_MS 10
-
 /* In data_dir: what the core remembers of the database's role while it is managed. */
 #define RECORD "database"
 
-#define GIVE_UP_READING \
-	"To read from this server anyway, connect with options='-c default_transaction_read_only=on'."
-
-static ClientAuthentication_hook_type previous_authentication_hook = NULL;
 static ProcessUtility_hook_type previous_utility_hook = NULL;
 
 /* In shared memory: every transaction comes here. */
-static PgraftGate *shared_gate = NULL;
+PgraftGate *pgraft_gate = NULL;
 
 /* Whether this backend is counted in gate->committing, and what its first look saw. */
 static bool is_counted = false;
 static uint64 permit_before = 0;
 
+/* False if it has written no WAL: PostgreSQL does not even flush such a commit. */
+static bool needs_standbys = false;
+
 /* What the client has set, while its transaction commits; 0 = it does not. */
 static int	client_messages = 0;
 
-static uint32
-wait_event(void)
+uint32
+pgraft_permit_wait_event(void)
 {
 	static uint32 event = 0;
 
 	if (event == 0)
 		event = pgraft_new_wait_event("PgraftPermit");
 	return event;
-}
-
-static inline uint64
-read_permit(void)
-{
-	return __atomic_load_n(&shared_gate->permit, __ATOMIC_SEQ_CST);
-}
-
-static inline bool
-allows(uint64 permit, bool is_committed)
-{
-	uint64		end = PGRAFT_PERMIT_END(permit);
-
-	return end == PGRAFT_PERMIT_NOT_NEEDED ||
-		((int64) end > pgraft_boot_ms() && (is_committed || !(permit & PGRAFT_PERMIT_HELD)));
 }
 
 /*
@@ -106,7 +84,7 @@ wait_once(int64 give_up_ms, bool is_committed)
 {
 	int64		left_ms = Max(give_up_ms - pgraft_boot_ms(), 1);
 	int			events = WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
-								   (long) left_ms, wait_event());
+								   (long) left_ms, pgraft_permit_wait_event());
 
 	ResetLatch(MyLatch);
 	if (is_committed)
@@ -132,28 +110,26 @@ wait_once(int64 give_up_ms, bool is_committed)
 static bool
 await_permit(uint64 *permit, bool is_committed)
 {
-	PgraftGate *gate = shared_gate;
-	int64		give_up_ms = pgraft_boot_ms() + WAIT_LIMIT_MS;
+	PgraftGate *gate = pgraft_gate;
+	int64		give_up_ms = pgraft_boot_ms() + PGRAFT_WAIT_LIMIT_MS;
 	bool		is_allowed = false;
 
-	pg_atomic_fetch_add_u32(&gate->waiting, 1);
 	for (;;)
 	{
 		/* Queued first, looked second: no permit slips through between. */
 		ConditionVariablePrepareToSleep(&gate->renewed);
-		*permit = read_permit();
-		is_allowed = allows(*permit, is_committed);
+		*permit = pgraft_read_permit();
+		is_allowed = pgraft_permit_allows(*permit, is_committed);
 		if (is_allowed)
 			break;
 		if (!is_committed && waits_without_timeout())
-			give_up_ms = pgraft_boot_ms() + WAIT_LIMIT_MS;
+			give_up_ms = pgraft_boot_ms() + PGRAFT_WAIT_LIMIT_MS;
 		else if (PGRAFT_PERMIT_END(*permit) == 0 || pgraft_boot_ms() >= give_up_ms)
 			break;
 		if (!wait_once(give_up_ms, is_committed))
 			break;
 	}
 	ConditionVariableCancelSleep();
-	pg_atomic_fetch_sub_u32(&gate->waiting, 1);
 	return is_allowed;
 }
 
@@ -163,8 +139,11 @@ await_permit(uint64 *permit, bool is_committed)
  * wait for standbys, would take them along: some drivers call that success.
  */
 static void
-hold_messages(void)
+enter_commit(bool has_wal)
 {
+	needs_standbys = has_wal && SyncRepRequested();
+	if (needs_standbys && PGRAFT_PERMIT_END(permit_before) != PGRAFT_PERMIT_NOT_NEEDED)
+		pgraft_shield_commit();
 	if (client_messages == 0)
 		client_messages = client_min_messages;
 	client_min_messages = Max(client_min_messages, ERROR);
@@ -176,7 +155,8 @@ stop_counting(void)
 	if (client_messages != 0)
 		client_min_messages = client_messages;
 	client_messages = 0;
-	pg_atomic_fetch_sub_u32(&shared_gate->committing, 1);
+	pgraft_unshield_commit();
+	pg_atomic_fetch_sub_u32(&pgraft_gate->committing, 1);
 	is_counted = false;
 }
 
@@ -194,10 +174,10 @@ begin_commit(void)
 		 * Counted first, looked second.  The addition is a full barrier: whoever
 		 * holds the permit and then reads 0 knows that no commit is under way.
 		 */
-		pg_atomic_fetch_add_u32(&shared_gate->committing, 1);
+		pg_atomic_fetch_add_u32(&pgraft_gate->committing, 1);
 		is_counted = true;
-		permit_before = read_permit();
-		if (likely(allows(permit_before, false)))
+		permit_before = pgraft_read_permit();
+		if (likely(pgraft_permit_allows(permit_before, false)))
 			return;
 
 		stop_counting();
@@ -208,12 +188,12 @@ begin_commit(void)
 		if (PGRAFT_PERMIT_END(permit) == 0)
 			ereport(FATAL,
 					(errcode(ERRCODE_ADMIN_SHUTDOWN),
-					 errmsg("pgraft: this server is not the primary"),
+					 errmsg(PGRAFT_NOT_PRIMARY),
 					 errdetail("The transaction was rolled back."),
 					 errhint("pgraft.cluster shows the primary; pgraft_switchover() changes it.")));
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-				 errmsg("pgraft: this server has lost contact with its cluster, and another server may be the primary"),
+				 errmsg(PGRAFT_LOST_CONTACT),
 				 errdetail("The transaction was rolled back."),
 				 errhint("Try again; pgraft.endpoint_health shows which members do not answer.")));
 	}
@@ -228,12 +208,15 @@ await_standbys(XLogRecPtr upto)
 {
 	int64		give_up_ms = 0;
 
-	while (!pgraft_standbys_have(upto))
+	while (!pgraft_standbys_have(upto, synchronous_commit))
 	{
 		if (give_up_ms == 0)
-			give_up_ms = pgraft_boot_ms() + WAIT_LIMIT_MS;
+		{
+			pgraft_note_unconfirmed(upto);
+			give_up_ms = pgraft_boot_ms() + PGRAFT_WAIT_LIMIT_MS;
+		}
 		if (pgraft_boot_ms() >= give_up_ms ||
-			!wait_once(pgraft_boot_ms() + STANDBY_LOOK_MS, true))
+			!wait_once(pgraft_boot_ms() + PGRAFT_STANDBY_LOOK_MS, true))
 			return false;
 	}
 	return true;
@@ -260,7 +243,7 @@ withhold_answer(const char *reason)
 static void
 end_commit(XLogRecPtr upto)
 {
-	bool		is_needed = PGRAFT_PERMIT_END(read_permit()) != PGRAFT_PERMIT_NOT_NEEDED;
+	bool		is_needed = PGRAFT_PERMIT_END(pgraft_read_permit()) != PGRAFT_PERMIT_NOT_NEEDED;
 	uint64		permit;
 	const char *reason = NULL;
 
@@ -268,11 +251,11 @@ end_commit(XLogRecPtr upto)
 	 * Standbys first: a server that is replaced loses its permit before its list of
 	 * standbys is emptied.  A late permit is as good as a timely one in the same epoch.
 	 */
-	if (is_needed && SyncRepRequested() && !await_standbys(upto))
+	if (is_needed && needs_standbys && !await_standbys(upto))
 		reason = "Too few standbys have confirmed the transaction.";
 	pg_read_barrier();
-	permit = read_permit();
-	if (reason == NULL && unlikely(!allows(permit, true)) && !await_permit(&permit, true))
+	permit = pgraft_read_permit();
+	if (reason == NULL && unlikely(!pgraft_permit_allows(permit, true)) && !await_permit(&permit, true))
 		reason = "The permit to commit ended while the transaction was committing.";
 	if (reason == NULL && PGRAFT_PERMIT_EPOCH(permit) != PGRAFT_PERMIT_EPOCH(permit_before) &&
 		PGRAFT_PERMIT_END(permit_before) != PGRAFT_PERMIT_NOT_NEEDED)
@@ -294,34 +277,38 @@ has_something_to_commit(void)
 		!(XactReadOnly && XactLastRecEnd == 0);
 }
 
-static void
-at_transaction_event(XactEvent event, void *arg)
+static pg_noinline void
+at_event_of_counted(XactEvent event)
 {
 	switch (event)
 	{
 		case XACT_EVENT_PRE_COMMIT:
 		case XACT_EVENT_PRE_PREPARE:
-			if (!is_counted && has_something_to_commit())
-				begin_commit();
-			if (is_counted)
-				hold_messages();
+			enter_commit(XactLastRecEnd != 0 || event == XACT_EVENT_PRE_PREPARE);
 			break;
 		case XACT_EVENT_COMMIT:
-			if (is_counted)
-				end_commit(XactLastCommitEnd);
+			end_commit(XactLastCommitEnd);
 			break;
 		case XACT_EVENT_PREPARE:
 			/* Where the record ends is not told, but it is flushed. */
-			if (is_counted)
-				end_commit(pgraft_flushed_lsn());
+			end_commit(pgraft_flushed_lsn());
 			break;
 		case XACT_EVENT_ABORT:
-			if (is_counted)
-				stop_counting();
+			stop_counting();
 			break;
 		default:				/* parallel workers: their leader commits */
 			break;
 	}
+}
+
+static void
+at_transaction_event(XactEvent event, void *arg)
+{
+	if (!is_counted && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) &&
+		has_something_to_commit())
+		begin_commit();
+	if (is_counted)
+		at_event_of_counted(event);
 }
 
 /*
@@ -370,41 +357,19 @@ process_utility(PlannedStmt *planned, const char *query, bool is_read_only_tree,
 {
 	const Node *statement = planned->utilityStmt;
 
+	/* These show no data; and a session can still roll back, or ask to read anyway. */
+	if (!IsA(statement, TransactionStmt) && !IsA(statement, VariableSetStmt))
+		pgraft_look_before_reading();
 	if (unlikely(is_seen_too_late(statement)))
 	{
 		if (context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock() && !is_counted &&
 			!RecoveryInProgress())
 			begin_commit();
 		if (is_counted && ends_prepared_transaction(statement))
-			hold_messages();
+			enter_commit(true);
 	}
 	(previous_utility_hook ? previous_utility_hook : standard_ProcessUtility)
 		(planned, query, is_read_only_tree, context, params, environment, destination, completion);
-}
-
-/*
- * Sends clients on to the next host while this server is a primary that may not
- * write: libpq does so for this SQLSTATE, but only before they are logged in.
- */
-static void
-after_authentication(Port *port, int status)
-{
-	uint64		permit = read_permit();
-
-	if (previous_authentication_hook)
-		previous_authentication_hook(port, status);
-	if (status != STATUS_OK || pgraft_admit_copy(port->application_name))
-		return;
-	if (am_walsender)
-		pgraft_admit_standby(port->application_name, port->cmdline_options);
-	else if ((PGRAFT_PERMIT_END(permit) == 0 || (permit & PGRAFT_PERMIT_HELD)) &&
-			 !RecoveryInProgress() &&
-			 !(port->cmdline_options != NULL &&
-			   strstr(port->cmdline_options, "default_transaction_read_only=on") != NULL))
-		ereport(FATAL,
-				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("pgraft: this server is not the primary at present"),
-				 errhint(GIVE_UP_READING)));
 }
 
 /*
@@ -413,10 +378,7 @@ after_authentication(Port *port, int status)
 void
 pgraft_gate_tell(void)
 {
-	PgraftGate *gate = shared_gate;
-
-	if (pg_atomic_read_u32(&gate->waiting) != 0)
-		ConditionVariableBroadcast(&gate->renewed);
+	ConditionVariableBroadcast(&pgraft_gate->renewed);
 }
 
 /*
@@ -425,8 +387,8 @@ pgraft_gate_tell(void)
 void
 pgraft_gate_close(void)
 {
-	uint64	   *permit = &shared_gate->permit;
-	uint64		before = read_permit();
+	uint64	   *permit = &pgraft_gate->permit;
+	uint64		before = pgraft_read_permit();
 
 	if (PGRAFT_PERMIT_END(before) != PGRAFT_PERMIT_NOT_NEEDED)
 		__atomic_store_n(permit, before & ~PGRAFT_PERMIT_NOT_NEEDED, __ATOMIC_SEQ_CST);
@@ -442,10 +404,11 @@ pgraft_gate_init(PgraftGate *gate)
 {
 	bool		was_managed = access(psprintf("%s/%s", pgraft_data_dir_path(), RECORD), F_OK) == 0;
 
-	shared_gate = gate;
+	pgraft_gate = gate;
 	gate->permit = was_managed || pgraft_has_role() ? 0 : PGRAFT_PERMIT_NOT_NEEDED;
 	pg_atomic_init_u32(&gate->committing, 0);
-	pg_atomic_init_u32(&gate->waiting, 0);
+	pg_atomic_init_u32(&gate->terminated, 0);
+	pg_atomic_init_u64(&gate->unconfirmed_lsn, 0);
 	ConditionVariableInit(&gate->renewed);
 	pgraft_standbys_init(&gate->standbys);
 }
@@ -457,8 +420,7 @@ void
 pgraft_gate_install(void)
 {
 	RegisterXactCallback(at_transaction_event, NULL);
-	previous_authentication_hook = ClientAuthentication_hook;
-	ClientAuthentication_hook = after_authentication;
+	pgraft_reads_install();
 	previous_utility_hook = ProcessUtility_hook;
 	ProcessUtility_hook = process_utility;
 }

@@ -1,6 +1,6 @@
 /*
  * gate.h
- *	  Who may commit, and which standbys confirm commits.
+ *	  Who may commit and read, and which standbys confirm commits.
  *
  * Threading and failure: see the header of each file.
  */
@@ -11,10 +11,62 @@
 
 /* ---- gate.c: who may commit ---- */
 
+/* How long a session waits for a permit, or for standbys after the commit record. */
+#define PGRAFT_WAIT_LIMIT_MS 5000
+
+/* How often it looks at standbys whose confirmation wakes nobody. */
+#define PGRAFT_STANDBY_LOOK_MS 10
+
+#define PGRAFT_NOT_PRIMARY "pgraft: this server is not the primary"
+#define PGRAFT_LOST_CONTACT \
+	"pgraft: this server has lost contact with its cluster, and another server may be the primary"
+
+extern PgraftGate *pgraft_gate;
+
 extern void pgraft_gate_init(PgraftGate *gate);
 extern void pgraft_gate_install(void);
 extern void pgraft_gate_tell(void);
 extern void pgraft_gate_close(void);
+extern uint32 pgraft_permit_wait_event(void);
+
+static inline uint64
+pgraft_read_permit(void)
+{
+	return __atomic_load_n(&pgraft_gate->permit, __ATOMIC_SEQ_CST);
+}
+
+/* One that is held lets sessions read, and commits that are under way end. */
+static inline bool
+pgraft_permit_allows(uint64 permit, bool may_be_held)
+{
+	uint64		end = PGRAFT_PERMIT_END(permit);
+
+	return end == PGRAFT_PERMIT_NOT_NEEDED ||
+		((int64) end > pgraft_boot_ms() && (may_be_held || !(permit & PGRAFT_PERMIT_HELD)));
+}
+
+/* ---- reads.c: who may connect and read ---- */
+
+extern void pgraft_reads_install(void);
+extern void pgraft_look_before_reading(void);
+
+/* ---- unconfirmed.c: commits that other sessions must not see yet ---- */
+
+extern void pgraft_intercept_signals(void);
+extern void pgraft_shield_commit(void);
+extern void pgraft_unshield_commit(void);
+extern void pgraft_note_unconfirmed(XLogRecPtr upto);
+extern bool pgraft_shows_unconfirmed(void);
+
+/* In this order: a session notes its position before it stops counting as terminated. */
+static inline bool
+pgraft_may_show_unconfirmed(void)
+{
+	if (pg_atomic_read_u32(&pgraft_gate->terminated) != 0)
+		return true;
+	pg_read_barrier();
+	return pg_atomic_read_u64(&pgraft_gate->unconfirmed_lsn) != 0;
+}
 
 /* ---- standbys.c ---- */
 
@@ -28,10 +80,10 @@ extern void pgraft_gate_close(void);
 #define PGRAFT_TOKEN_OPTION "-c pgraft_member.token="
 
 extern void pgraft_standbys_init(PgraftStandbys *standbys);
-extern bool pgraft_admit_copy(const char *application_name);
+extern bool pgraft_admit_copy(const struct Port *port);
 extern void pgraft_admit_standby(const char *application_name, const char *options);
 extern void pgraft_set_tokens(const PgraftOrder *order);
-extern bool pgraft_standbys_have(XLogRecPtr upto);
+extern bool pgraft_standbys_have(XLogRecPtr upto, int commit_level);
 extern void pgraft_list_standbys(PgraftDatabase *seen);
 extern bool pgraft_set_quorum(int needed, const int32 *node_ids, int count);
 

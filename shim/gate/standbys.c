@@ -22,9 +22,11 @@
 #include "gate/gate.h"
 
 #include "access/xact.h"
+#include "libpq/libpq-be.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
+#include "utils/acl.h"
 #include "utils/formatting.h"
 
 #define NEEDED(quorum) ((int) ((quorum) >> PGRAFT_MAX_STANDBYS))
@@ -69,14 +71,19 @@ forget_process(pid_t pid)
 /*
  * Whether somebody connects to copy this server's data, or parts of it.  It must be the
  * primary, but needs no permit: the members that copy may be those without whom there
- * is no majority to grant one.
+ * is no majority to grant one.  For a role that could not copy, the name means nothing.
  */
 bool
-pgraft_admit_copy(const char *application_name)
+pgraft_admit_copy(const Port *port)
 {
 	unsigned long long epoch;
+	Oid			role;
 
-	if (application_name == NULL || sscanf(application_name, PGRAFT_COPY_NAME, &epoch) != 1)
+	if (port->application_name == NULL ||
+		sscanf(port->application_name, PGRAFT_COPY_NAME, &epoch) != 1)
+		return false;
+	role = get_role_oid(port->user_name, true);
+	if (!OidIsValid(role) || !(superuser_arg(role) || has_rolreplication(role)))
 		return false;
 	if (RecoveryInProgress() || !pgraft_was_primary_since(epoch))
 		ereport(FATAL,
@@ -237,9 +244,9 @@ position_of(PgraftStandby *standby, int mode)
 
 /* As in syncrep.c, which keeps it to itself. */
 static int
-wait_mode(void)
+wait_mode(int commit_level)
 {
-	switch (synchronous_commit)
+	switch (commit_level)
 	{
 		case SYNCHRONOUS_COMMIT_REMOTE_WRITE:
 			return SYNC_REP_WAIT_WRITE;
@@ -252,10 +259,10 @@ wait_mode(void)
 
 /*
  * Whether as many of the synchronous standbys as are needed have all up to a
- * position.
+ * position, as a value of synchronous_commit means it.
  */
 bool
-pgraft_standbys_have(XLogRecPtr upto)
+pgraft_standbys_have(XLogRecPtr upto, int commit_level)
 {
 	PgraftStandbys *standbys = &pgraft_shared()->gate.standbys;
 	uint64		quorum = pg_atomic_read_u64(&standbys->quorum);
@@ -263,7 +270,7 @@ pgraft_standbys_have(XLogRecPtr upto)
 
 	for (int i = 0; needed > 0 && i < PGRAFT_MAX_STANDBYS; i++)
 	{
-		if ((quorum >> i & 1) && position_of(&standbys->places[i], wait_mode()) >= upto)
+		if ((quorum >> i & 1) && position_of(&standbys->places[i], wait_mode(commit_level)) >= upto)
 			needed--;
 	}
 	return needed <= 0;

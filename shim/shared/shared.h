@@ -68,14 +68,16 @@ typedef struct PgraftArchivePause
 
 /*
  * permit is as in pgraft_abi.h, and written by the core.  committing counts
- * backends between the two looks, waiting those that want a permit.  role is what
- * the startup process goes by: the epoch, and in the last 16 bits whom it follows.
+ * backends between the two looks; terminated and unconfirmed_lsn are in
+ * unconfirmed.c.  role is what the startup process goes by: the epoch, and in the last
+ * 16 bits whom it follows.
  */
 typedef struct PgraftGate
 {
 	uint64		permit;
 	pg_atomic_uint32 committing;
-	pg_atomic_uint32 waiting;
+	pg_atomic_uint32 terminated;
+	pg_atomic_uint64 unconfirmed_lsn;
 	ConditionVariable renewed;
 	pg_atomic_uint64 role;
 	struct PGPROC *startup;		/* NULL = it has not told */

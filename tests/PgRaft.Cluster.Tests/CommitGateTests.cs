@@ -8,108 +8,137 @@ namespace PgRaft.Cluster.Tests;
 
 public sealed class CommitGateTests : ServerTest
 {
+    private const string Count = "SELECT count(*) FROM t";
+    private const string ReadAnyway = "SET default_transaction_read_only = on";
+
     [Fact]
     [Trait("Category", "versions")]
-    public async Task Without_a_permit_writes_wait_and_fail_and_reads_go_on()
+    public async Task Without_a_permit_commits_wait_and_fail()
     {
         var server = await AloneAsync();
-        await server.ExecuteAsync("CREATE TABLE t (i int)");
+        await server.ExecuteAsync("CREATE TABLE t (i int); CREATE UNLOGGED TABLE u (i int)");
         await server.ExecuteAsync("CREATE TABLE prepared (i int)");
         await server.ExecuteAsync(
             "BEGIN; INSERT INTO prepared VALUES (0); PREPARE TRANSACTION 'before'");
         string space = await TestRun.NewDirectoryAsync("space");
         await Command.GiveToServerUserAsync(space);
-        await using var reader = await server.OpenAsync();
+        var reader = await SessionAsync(server, ReadAnyway);
+
+        // Sessions that may read without a permit get as far as their commits.
+        string[] writes =
+        [
+            "INSERT INTO t VALUES (1)", "CREATE TABLE v (i int)", "CREATE DATABASE d",
+            "INSERT INTO u VALUES (1)", $"CREATE TABLESPACE s LOCATION '{space}'",
+            "COMMIT PREPARED 'before'",
+            "BEGIN; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'now'",
+        ];
+        var writers = await Task.WhenAll(writes.Select(_ => CopierAsync(server)));
+        Array.ForEach(writers, Own);
+        await using var impatient = await CopierAsync(server, commandSeconds: 1);
+        var open = await SessionAsync(server, "BEGIN; INSERT INTO t VALUES (2)");
         await using (await Freezer.ProcessesAsync(server.WorkerPid))
         {
             await Poll.UntilAsync(
-                "the permit has ended", () => FailureAsync(server, "INSERT INTO probe VALUES (1)"),
-                code => code == "25006");
-            string[] writes =
-            [
-                "INSERT INTO t VALUES (1)", "CREATE TABLE u (i int)", "CREATE DATABASE d",
-                "TRUNCATE t", $"CREATE TABLESPACE s LOCATION '{space}'",
-                "BEGIN; INSERT INTO t VALUES (2); COMMIT", "COMMIT PREPARED 'before'",
-                "BEGIN; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'now'",
-            ];
-            var errors = await Task.WhenAll(writes.Select(sql => FailureAsync(server, sql)));
-            Assert.All(errors, code => Assert.Equal("25006", code));
+                "the permit has ended", () => FailureAsync(server.ExecuteAsync("SELECT 1")),
+                code => code == "57P03");
+            var errors = Task.WhenAll(
+                writers.Zip(writes, (w, sql) => FailureAsync(w.ExecuteAsync(sql)))
+                    .Append(FailureAsync(open.ExecuteAsync("COMMIT"))));
+            await Assert.ThrowsAnyAsync<NpgsqlException>(
+                () => impatient.ScalarAsync<int>("INSERT INTO t VALUES (4) RETURNING i"));
+            Assert.All(await errors, code => Assert.Equal("25006", code));
             Assert.Empty(Directory.EnumerateFileSystemEntries(space));
-            Assert.Equal(0L, await reader.ScalarAsync<long>("SELECT count(*) FROM t"));
-            await GiveUpAsync(server, "INSERT INTO t VALUES (4) RETURNING i");
+            Assert.Equal(0L, await reader.ScalarAsync<long>(Count));
         }
 
         await Poll.UntilAsync(
-            "it has a permit again", () => FailureAsync(server, "INSERT INTO t VALUES (3)"),
+            "it has a permit again",
+            () => FailureAsync(server.ExecuteAsync("INSERT INTO t VALUES (3)")),
             code => code is null);
         await server.ExecuteAsync("COMMIT PREPARED 'before'");
         Assert.Equal(["3"], await server.RowsAsync("SELECT i FROM t"));
         Assert.Equal(["0"], await server.RowsAsync("SELECT i FROM prepared"));
     }
 
-    [Theory]
+    [Fact]
     [Trait("Category", "versions")]
-    [InlineData("SELECT pg_cancel_backend($1)")]
-    [InlineData("SELECT pg_terminate_backend($1)")]
-    [InlineData("ALTER SYSTEM SET synchronous_standby_names = ''")]
-    [InlineData("")]
-    public async Task A_wait_for_a_standby_that_is_ended_is_no_success(string end)
+    [Trait("Category", "slow")]
+    public async Task A_commit_that_no_standby_has_is_neither_acknowledged_nor_shown()
     {
+        // In sync the primary could continue alone.
         var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
-        await primary.ExecuteAsync("CREATE TABLE t (i int)");
-        int[] receivers = [.. cluster.Servers.Servers.Skip(1).Select(ReceiverOf)];
-
-        // Without an order from elsewhere the client's own time limit cancels it.
-        var settings = primary.ConnectionSettings;
-        settings.CommandTimeout = end.Length == 0 ? 1 : 30;
-        await using var client = await TestServer.OpenAsync(settings.ConnectionString);
-        int backend = await client.ScalarAsync<int>("SELECT pg_backend_pid()");
-        await using (await Freezer.ProcessesAsync(receivers))
+        await primary.ExecuteAsync(
+            "SELECT pgraft_configure_failover('strict', failover_after => '10 min')");
+        await primary.ExecuteAsync("CREATE TABLE t (i int); CREATE UNLOGGED TABLE u (i int)");
+        await primary.ExecuteAsync("INSERT INTO u VALUES (1)");
+        var admin = await SessionAsync(primary, ReadAnyway);
+        await using (await Freezer.ProcessesAsync(
+            [.. cluster.Servers.Servers.Skip(1).Select(ReceiverOf)]))
         {
-            // PostgreSQL has the row and the command's tag in its buffer before it commits, and
-            // a warning would send them.
-            var insert = client.ScalarAsync<int>("INSERT INTO t VALUES (1) RETURNING i");
-            if (end.Length > 0)
-            {
-                await Poll.UntilAsync(
-                    "the commit waits",
-                    () => primary.ScalarAsync<string>(
-                        "SELECT wait_event FROM pg_stat_activity WHERE pid = $1", backend),
-                    waits => waits == "SyncRep");
-            }
+            // What has written no WAL waits for no standby.
+            await primary.ExecuteAsync("INSERT INTO u VALUES (2)");
 
-            await EndAsync(primary, end, backend);
+            var cancelled = await WaitingCommitAsync(primary, admin);
+            var terminated = await WaitingCommitAsync(primary, admin);
+            var released = await WaitingCommitAsync(primary, admin);
+            await admin.ScalarAsync<bool>("SELECT pg_cancel_backend($1)", cancelled.Backend);
+            await AssertNoAnswerAsync(cancelled.Commit);
+            Assert.Equal(0L, await primary.ScalarAsync<long>(Count));
 
-            var error = await Assert.ThrowsAnyAsync<NpgsqlException>(() => insert);
-            Assert.False(error is PostgresException { SqlState: not "57P01" }, error.Message);
+            await admin.ScalarAsync<bool>("SELECT pg_terminate_backend($1)", terminated.Backend);
+            await AssertNoAnswerAsync(terminated.Commit);
+            Assert.Equal(1L, await admin.ScalarAsync<long>(Count));
+            var read = FailureAsync(primary.ExecuteAsync(Count));
+
+            await admin.ExecuteAsync("ALTER SYSTEM SET synchronous_standby_names = ''");
+            await admin.ExecuteAsync("SELECT pg_reload_conf()");
+            await AssertNoAnswerAsync(released.Commit);
+            Assert.Equal("57P03", await read);
         }
 
-        // It was committed, and nobody was told so.
-        Assert.Equal(1L, await primary.ScalarAsync<long>("SELECT count(*) FROM t"));
+        // They were committed, and nobody was told so.
+        await Poll.UntilAsync("all are shown", () => primary.ScalarAsync<long>(Count), n => n == 3);
     }
 
-    // A client whose own time limit ends while the commit waits.
-    private static async Task GiveUpAsync(TestServer server, string sql)
+    // PostgreSQL has the row and the command's tag in its buffer before it commits, and a warning
+    // would send them.
+    private async Task<(int Backend, Task Commit)> WaitingCommitAsync(
+        TestServer primary, NpgsqlConnection admin)
+    {
+        var client = await SessionAsync(primary, "SELECT 1");
+        int backend = client.ProcessID;
+        var commit = client.ScalarAsync<int>("INSERT INTO t VALUES (1) RETURNING i");
+        await Poll.UntilAsync(
+            "the commit waits",
+            () => admin.ScalarAsync<string>(
+                "SELECT wait_event FROM pg_stat_activity WHERE pid = $1", backend),
+            waits => waits == "SyncRep");
+        return (backend, commit);
+    }
+
+    private static async Task AssertNoAnswerAsync(Task commit)
+    {
+        var error = await Assert.ThrowsAnyAsync<NpgsqlException>(() => commit);
+        Assert.False(error is PostgresException { SqlState: not "57P01" }, error.Message);
+        Assert.False(error.InnerException is TimeoutException, "its connection was not cut");
+    }
+
+    private async Task<NpgsqlConnection> SessionAsync(TestServer server, string first)
+    {
+        var session = await server.OpenAsync();
+        Own(session);
+        await session.ExecuteAsync(first);
+        return session;
+    }
+
+    private static Task<NpgsqlConnection> CopierAsync(TestServer server, int commandSeconds = 60)
     {
         var settings = server.ConnectionSettings;
-        settings.CommandTimeout = 1;
-        await using var client = await TestServer.OpenAsync(settings.ConnectionString);
-        await Assert.ThrowsAnyAsync<NpgsqlException>(() => client.ScalarAsync<int>(sql));
-    }
-
-    private static async Task EndAsync(TestServer primary, string end, int backend)
-    {
-        if (end.Contains("$1", StringComparison.Ordinal))
-        {
-            await primary.ScalarAsync<bool>(end, backend);
-        }
-        else if (end.Length > 0)
-        {
-            await primary.ExecuteAsync(end);
-            await primary.ExecuteAsync("SELECT pg_reload_conf()");
-        }
+        settings.ApplicationName = "pgraft_copy_1";
+        settings.CommandTimeout = commandSeconds;
+        return TestServer.OpenAsync(settings.ConnectionString);
     }
 
     private async Task<TestServer> AloneAsync()
@@ -128,11 +157,11 @@ public sealed class CommitGateTests : ServerTest
         .ChildrenOf(standby.Postmaster).Single(pid => File.ReadAllText($"/proc/{pid}/cmdline")
             .Contains("walreceiver", StringComparison.Ordinal));
 
-    private static async Task<string?> FailureAsync(TestServer server, string sql)
+    private static async Task<string?> FailureAsync(Task statement)
     {
         try
         {
-            await server.ExecuteAsync(sql);
+            await statement;
             return null;
         }
         catch (PostgresException e)

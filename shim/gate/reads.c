@@ -1,0 +1,212 @@
+/*
+ * reads.c
+ *	  Who may connect to a primary, and read from it: while it has no permit,
+ *	  another server may have commits that it lacks.
+ *
+ * Sessions look at the permit themselves, so this holds with a worker that is dead
+ * or frozen.  A permit that is only late makes them wait.  A session with
+ * default_transaction_read_only has asked to read anyway, and does not pass for
+ * read-write.
+ *
+ * Why it is hard: PostgreSQL has no hook where a transaction begins, and one look
+ * there would not do: a transaction can take a new snapshot much later.  So each
+ * statement looks, also one inside a function, after it has taken its snapshot.
+ *
+ * Threading: backends, each on its own.  Hooks run at every statement, so their usual
+ * way is a few instructions long (tests/bench/gate.sh).
+ *
+ * On failure: without a permit the session ends, because a connection pool would keep
+ * it after an error.
+ */
+#include "gate/gate.h"
+
+#include "access/xact.h"
+#include "catalog/objectaccess.h"
+#include "executor/executor.h"
+#include "libpq/auth.h"
+#include "libpq/libpq-be.h"
+#include "replication/walsender.h"
+#include "tcop/tcopprot.h"
+
+/* How long after a permit's end a client is kept from trying the next host. */
+#define CONNECT_LIMIT_MS 3000
+
+#define READ_ANYWAY "default_transaction_read_only=on"
+#define HOW_TO_READ_ANYWAY \
+	"To read from this server anyway, connect with options='-c " READ_ANYWAY "'."
+
+static ClientAuthentication_hook_type previous_authentication_hook = NULL;
+static ExecutorStart_hook_type next_executor_start = standard_ExecutorStart;
+static object_access_hook_type previous_access_hook = NULL;
+
+/* Not a background process, nor a member that copies this server's data. */
+static bool is_client = false;
+
+/* Whether this server's data is known to be the cluster's newest, or need not be. */
+static bool
+may_be_read(uint64 permit)
+{
+	if (pgraft_permit_allows(permit, true) || RecoveryInProgress())
+		return true;
+
+	/* It is the operator's now, who has yet to call pgraft_detach(). */
+	return !pgraft_manage_replication && PGRAFT_PERMIT_END(permit) != 0;
+}
+
+/* Returns the last permit that it has seen. */
+static uint64
+await_readable(int64 give_up_ms)
+{
+	uint64		permit = pgraft_read_permit();
+
+	while (!may_be_read(permit) && pgraft_boot_ms() < give_up_ms)
+	{
+		/* The first call only joins the queue, so no permit slips through. */
+		(void) ConditionVariableTimedSleep(&pgraft_gate->renewed,
+										   (long) Max(give_up_ms - pgraft_boot_ms(), 1),
+										   pgraft_permit_wait_event());
+		permit = pgraft_read_permit();
+	}
+	ConditionVariableCancelSleep();
+	return permit;
+}
+
+/* A server that was just promoted has had no permit yet, and keeps its sessions. */
+static void
+require_permit(void)
+{
+	int64		end_ms = (int64) PGRAFT_PERMIT_END(pgraft_read_permit());
+	uint64		permit = await_readable((end_ms == 0 ? pgraft_boot_ms() : end_ms) +
+										PGRAFT_WAIT_LIMIT_MS);
+
+	if (!may_be_read(permit))
+		ereport(FATAL,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 PGRAFT_PERMIT_END(permit) == 0 ? errmsg(PGRAFT_NOT_PRIMARY) : errmsg(PGRAFT_LOST_CONTACT),
+				 errdetail("The transaction was rolled back."),
+				 errhint(HOW_TO_READ_ANYWAY)));
+}
+
+static void
+require_confirmed_commits(void)
+{
+	int64		give_up_ms = pgraft_boot_ms() + PGRAFT_WAIT_LIMIT_MS;
+
+	while (pgraft_shows_unconfirmed())
+	{
+		if (pgraft_boot_ms() >= give_up_ms)
+			ereport(ERROR,
+					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+					 errmsg("pgraft: this server has a commit that too few standbys have confirmed"),
+					 errdetail("Its session was ended while it waited for them. A failover could undo it, so it is not shown."),
+					 errhint(HOW_TO_READ_ANYWAY)));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+						 PGRAFT_STANDBY_LOOK_MS, pgraft_permit_wait_event());
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+/* The permit last: a server that is replaced loses it before its list of standbys. */
+static pg_noinline void
+look_closely(void)
+{
+	if (!is_client || DefaultXactReadOnly || RecoveryInProgress())
+		return;
+	require_confirmed_commits();
+	require_permit();
+}
+
+static pg_attribute_always_inline void
+look(void)
+{
+	if (unlikely(pgraft_may_show_unconfirmed() || !pgraft_permit_allows(pgraft_read_permit(), true)))
+		look_closely();
+}
+
+/*
+ * Returns when a statement may show what its snapshot sees.
+ */
+void
+pgraft_look_before_reading(void)
+{
+	look();
+}
+
+static void
+executor_start(QueryDesc *query, int flags)
+{
+	look();
+	next_executor_start(query, flags);
+}
+
+/* A function that is called by the fast-path protocol, as for large objects, has no statement. */
+static void
+at_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
+{
+	if (unlikely(debug_query_string == NULL) && access == OAT_FUNCTION_EXECUTE)
+		look();
+	if (previous_access_hook)
+		previous_access_hook(access, class_id, object_id, sub_id, arg);
+}
+
+/*
+ * Sends clients on to the next host while this server is a primary that may not
+ * write: libpq does so for this SQLSTATE, but only before they are logged in.
+ */
+static void
+admit_client(void)
+{
+	uint64		permit = pgraft_read_permit();
+
+	if (PGRAFT_PERMIT_END(permit) != 0 && !(permit & PGRAFT_PERMIT_HELD))
+		permit = await_readable((int64) PGRAFT_PERMIT_END(permit) + CONNECT_LIMIT_MS);
+	if (RecoveryInProgress() || (may_be_read(permit) && !(permit & PGRAFT_PERMIT_HELD)))
+		return;
+	ereport(FATAL,
+			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+			 PGRAFT_PERMIT_END(permit) == 0 || (permit & PGRAFT_PERMIT_HELD)
+			 ? errmsg("pgraft: this server is not the primary at present")
+			 : errmsg(PGRAFT_LOST_CONTACT),
+			 am_walsender ? 0 : errhint(HOW_TO_READ_ANYWAY)));
+}
+
+/* Settings are not in force yet.  One that is taken back later fails at its first statement. */
+static bool
+asks_to_read_anyway(const Port *port)
+{
+	return port->cmdline_options != NULL && strstr(port->cmdline_options, READ_ANYWAY) != NULL;
+}
+
+/* What a logical sender has sent cannot be taken back, so it has no way to ask. */
+static void
+after_authentication(Port *port, int status)
+{
+	if (previous_authentication_hook)
+		previous_authentication_hook(port, status);
+	if (status != STATUS_OK || (!am_db_walsender && pgraft_admit_copy(port)))
+		return;
+	if (am_walsender)
+		pgraft_admit_standby(port->application_name, port->cmdline_options);
+	if (am_walsender && !am_db_walsender)
+		return;
+	if (am_db_walsender || !asks_to_read_anyway(port))
+		admit_client();
+	is_client = true;
+	pgraft_intercept_signals();
+}
+
+/*
+ * In the postmaster; its children inherit the hooks.
+ */
+void
+pgraft_reads_install(void)
+{
+	previous_authentication_hook = ClientAuthentication_hook;
+	ClientAuthentication_hook = after_authentication;
+	if (ExecutorStart_hook != NULL)
+		next_executor_start = ExecutorStart_hook;
+	ExecutorStart_hook = executor_start;
+	previous_access_hook = object_access_hook;
+	object_access_hook = at_object_access;
+}
