@@ -54,6 +54,15 @@
 #define pgraft_create_wait_event_set(n) CreateWaitEventSet(TopMemoryContext, (n))
 #endif
 
+/* What a check hook returns is allocated in a memory context since 16, with malloc before. */
+#if PG_VERSION_NUM >= 160000
+#define pgraft_guc_malloc(size) guc_malloc(LOG, (size))
+#define pgraft_guc_free(pointer) guc_free(pointer)
+#else
+#define pgraft_guc_malloc(size) malloc(size)
+#define pgraft_guc_free(pointer) free(pointer)
+#endif
+
 /* Extensions can name their wait events since 17. */
 #if PG_VERSION_NUM >= 170000
 #define pgraft_new_wait_event(name) WaitEventExtensionNew(name)

@@ -14,6 +14,7 @@
 
 #include <unistd.h>
 
+#include "common/file_perm.h"
 #include "common/string.h"
 #include "storage/fd.h"
 #include "storage/lwlock.h"
@@ -40,7 +41,7 @@ read_file(const char *path, StringInfo text)
 static bool
 write_file(const char *path, const StringInfo text)
 {
-	int			fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	int			fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, pg_file_create_mode);
 	bool		is_written;
 
 	if (fd < 0)
@@ -74,6 +75,28 @@ append_settings(StringInfo text, const PgraftSetting *settings, int count)
 			appendStringInfo(text, "%s = '%s'\n", settings[i].name,
 							 escape_single_quotes_ascii(settings[i].value));
 	}
+}
+
+/* A line break would end the line, and the rest of the value would stay in the file for good. */
+static bool
+are_writable(const PgraftSetting *settings, int count)
+{
+	for (int i = 0; i < count; i++)
+	{
+		for (const char *at = settings[i].value; at != NULL && *at != '\0'; at++)
+		{
+			if (!pgraft_is_control_character(*at))
+				continue;
+			ereport(LOG,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("pgraft: [8] could not write \"%s\" to \"%s\"", settings[i].name, AUTO_CONF),
+					 errdetail("The value contains the control character 0x%02x.", *at),
+					 errhint("Check \"pgraft.replication_address\" on all members.")));
+			errno = EINVAL;
+			return false;
+		}
+	}
+	return true;
 }
 
 static bool
@@ -112,6 +135,8 @@ pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed)
 {
 	bool		is_done;
 
+	if (!are_writable(settings, count))
+		return false;
 	LWLockAcquire(AutoFileLock, LW_EXCLUSIVE);
 	is_done = replace_settings(settings, count, has_changed);
 	LWLockRelease(AutoFileLock);

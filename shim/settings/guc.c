@@ -38,9 +38,9 @@ char	   *pgraft_tls_ca_file = "";
 
 bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
-char	   *pgraft_replication_conninfo = "";
 
 static char *replication_address = "";
+static char *masked_conninfo = "";
 static int	failover_priority = 1;
 
 static int	snapshot_interval_entries = 10000;
@@ -208,12 +208,16 @@ define_replication(GucStringAssignHook assign_role)
 	define_bool("pgraft.manage_replication",
 				"Keep the database available: appoint its primary, and make the others follow.",
 				&pgraft_manage_replication, PGC_SIGHUP, NULL);
-	define_string("pgraft.replication_address",
-				  "Address (host:port) at which standbys reach this server; empty means pgraft.address and port.",
-				  &replication_address, PGC_SIGHUP, NULL);
-	define_string("pgraft.replication_conninfo",
-				  "Connection parameters for replication, such as user and passfile, without host and port.",
-				  &pgraft_replication_conninfo, PGC_SIGHUP, NULL);
+	DefineCustomStringVariable("pgraft.replication_address",
+							   "Address (host:port) at which standbys reach this server; empty means pgraft.address and port.",
+							   NULL, &replication_address, "", PGC_SIGHUP, 0,
+							   pgraft_check_replication_address,
+							   pgraft_assign_replication_address, NULL);
+	DefineCustomStringVariable("pgraft.replication_conninfo",
+							   "Connection parameters for replication, such as user and passfile, without host and port.",
+							   NULL, &masked_conninfo, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY,
+							   pgraft_check_replication_conninfo,
+							   pgraft_assign_replication_conninfo, NULL);
 	define_int("pgraft.failover_priority",
 			   "Priority for becoming the primary, among servers with the same data; 0 means never.",
 			   &failover_priority, 0, 1000, PGC_SIGHUP, 0);
@@ -229,6 +233,7 @@ define_replication(GucStringAssignHook assign_role)
 void
 pgraft_define_settings(GucStringAssignHook assign_role)
 {
+	pgraft_mask_log();
 	define_identity();
 	define_consensus();
 	define_limits();

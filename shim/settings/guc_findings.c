@@ -137,6 +137,32 @@ check_replication(FindingList *list)
 			add(list, rules[i].finding);
 }
 
+static void
+check_ignored(FindingList *list, const char *name, const char *problem, const char *advice)
+{
+	if (problem == NULL)
+		return;
+	add(list, (PgraftFinding) {
+		.subject = name,
+		.severity = "critical",
+		.text = "the value in the configuration is not valid, and is ignored",
+		.advice = psprintf("%s %s", problem, advice)
+	});
+}
+
+static void
+check_password(FindingList *list)
+{
+	if (!pgraft_conninfo_has_secret)
+		return;
+	add(list, (PgraftFinding) {
+		.subject = "pgraft.replication_conninfo",
+		.severity = "warning",
+		.text = "contains a password, which everybody can read who has the configuration file or a base backup",
+		.advice = "Move the password to a file with mode 0600, name that with \"passfile\", and reload."
+	});
+}
+
 /* Those whose value in the configuration file is not the one in use. */
 static void
 check_pending_restart(FindingList *list)
@@ -170,6 +196,11 @@ pgraft_judge_settings(int32 *count)
 	check_tls(&list);
 	check_data_dir(&list);
 	check_replication(&list);
+	check_ignored(&list, "pgraft.replication_conninfo", pgraft_conninfo_problem,
+				  PGRAFT_CONNINFO_ADVICE);
+	check_ignored(&list, "pgraft.replication_address", pgraft_address_problem,
+				  PGRAFT_ADDRESS_ADVICE);
+	check_password(&list);
 	check_pending_restart(&list);
 	*count = list.count;
 	return list.rows;

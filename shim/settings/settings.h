@@ -36,7 +36,6 @@ extern char *pgraft_tls_key_file;
 extern char *pgraft_tls_ca_file;
 extern bool pgraft_manage_replication;
 extern char *pgraft_role;
-extern char *pgraft_replication_conninfo;
 
 extern void pgraft_define_settings(GucStringAssignHook assign_role);
 extern void pgraft_fill_config(PgraftConfig *config);
@@ -60,6 +59,38 @@ extern bool pgraft_is_same_host(const char *a, size_t a_length, const char *b, s
 /* ---- guc_findings.c: what is to be said of them ---- */
 
 extern PgraftFinding *pgraft_judge_settings(int32 *count);
+
+/* ---- replication_settings.c: how standbys connect ---- */
+
+/* In the place of a password. */
+#define PGRAFT_MASK "********"
+
+#define PGRAFT_CONNINFO_ADVICE "Write it like \"user=replicator passfile=/path/to/file\", and reload."
+#define PGRAFT_ADDRESS_ADVICE "Write it like \"db1.example.com\" or \"10.0.1.11:5432\", and reload."
+
+/* With its passwords, which the setting itself does not have. */
+extern char *pgraft_replication_conninfo;
+extern bool pgraft_conninfo_has_secret;
+
+/* Why the value that the server has started with is ignored; NULL = it is not. */
+extern const char *pgraft_conninfo_problem;
+extern const char *pgraft_address_problem;
+
+extern bool pgraft_check_replication_conninfo(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_replication_address(char **newval, void **extra, GucSource source);
+extern void pgraft_assign_replication_conninfo(const char *newval, void *extra);
+extern void pgraft_assign_replication_address(const char *newval, void *extra);
+
+/* What no line of a configuration file may hold; a tab does no harm. */
+static inline bool
+pgraft_is_control_character(char c)
+{
+	return ((unsigned char) c < ' ' && c != '\t') || c == '\x7f';
+}
+
+/* ---- log_mask.c ---- */
+
+extern void pgraft_mask_log(void);
 
 /* ---- initial_cluster.c ---- */
 

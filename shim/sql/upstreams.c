@@ -7,13 +7,16 @@
  * and as pg_rewind would, before a failover needs it.  And a server does not replay the
  * WAL of one that allows more connections, workers or locks than itself.
  *
- * Why not by the functions that PostgreSQL has for its WAL receiver: they wait for as
- * long as it takes.  Its library brings libpq along, which has a limit.
+ * Why it is hard: the owner of the database "postgres" can give every session there
+ * settings of their own, such as a search_path with their functions, which would run as
+ * the replication role.  Options of the connection come before those.  And the functions
+ * that PostgreSQL has for its WAL receiver wait for as long as it takes; its library brings
+ * libpq along, which is used directly.
  *
- * Threading: the main thread of a backend, which waits up to two seconds for a server
- * that does not answer.
+ * Threading: the main thread of a backend, which waits on its latch, for a limited time.
+ * Only the lookup of a host name cannot be cancelled.
  *
- * On failure: without libpq nothing is found.
+ * On failure: without libpq nothing is found.  A query that fails is a finding.
  */
 #include "sql/sql.h"
 
@@ -25,10 +28,24 @@
 #include "utils/builtins.h"
 
 #define UPSTREAM_COLUMNS 2
-#define CONNECTED 0
 
-/* Of two values the later counts.  A primary without a permit lets only readers in. */
-#define AS_CLIENT " replication=false dbname=postgres options='-c default_transaction_read_only=on -c statement_timeout=2s'"
+/* Of libpq's enumerations. */
+#define CONNECTION_IS_BAD 1
+#define POLLING_FAILED 0
+#define POLLING_READING 1
+#define POLLING_WRITING 2
+#define POLLING_OK 3
+#define RESULT_HAS_ROWS 2
+
+#define CONNECT_LIMIT_MS 2000
+#define QUERY_LIMIT_MS 5000
+
+/* A primary without a permit lets only readers in, and a standby is not serializable. */
+#define SESSION_OPTIONS \
+	"-c search_path=pg_catalog,pg_temp -c role=none -c local_preload_libraries= " \
+	"-c default_transaction_read_only=on -c default_transaction_isolation=read\\\\ committed " \
+	"-c statement_timeout=4s -c lock_timeout=0 -c idle_session_timeout=0 " \
+	"-c client_min_messages=error"
 
 /* The functions that pg_rewind calls and the role may not, and the role; or no row. */
 #define MISSING_GRANTS \
@@ -47,123 +64,220 @@
 /* For one server: its limits, and the grants. */
 #define MOST_FINDINGS 2
 
-/* libpq, as far as it is needed. */
+/* libpq, as far as it is needed, and the one connection that is open. */
 typedef struct Libpq
 {
-	void	   *(*connect) (const char *conninfo);
+	void	   *(*start) (const char *conninfo);
+	int			(*poll) (void *connection);
 	int			(*status) (const void *connection);
+	int			(*socket) (const void *connection);
 	char	   *(*error) (const void *connection);
 	void		(*finish) (void *connection);
-	void	   *(*exec) (void *connection, const char *query);
+	int			(*send) (void *connection, const char *query);
+	int			(*consume) (void *connection);
+	int			(*is_busy) (void *connection);
+	void	   *(*result) (void *connection);
+	int			(*result_status) (const void *result);
 	int			(*rows) (const void *result);
+	int			(*columns) (const void *result);
 	char	   *(*value) (const void *result, int row, int column);
 	void		(*clear) (void *result);
+	void	   *connection;
 } Libpq;
+
+/* The first row of an answer; all NULL if it has none. */
+typedef struct Row
+{
+	char	   *values[2];
+} Row;
 
 static bool
 find_libpq(Libpq *libpq)
 {
+	const struct
+	{
+		void	   *place;
+		const char *name;
+	}			functions[] = {
+		{&libpq->start, "PQconnectStart"}, {&libpq->poll, "PQconnectPoll"},
+		{&libpq->status, "PQstatus"}, {&libpq->socket, "PQsocket"},
+		{&libpq->error, "PQerrorMessage"}, {&libpq->finish, "PQfinish"},
+		{&libpq->send, "PQsendQuery"}, {&libpq->consume, "PQconsumeInput"},
+		{&libpq->is_busy, "PQisBusy"}, {&libpq->result, "PQgetResult"},
+		{&libpq->result_status, "PQresultStatus"}, {&libpq->rows, "PQntuples"},
+		{&libpq->columns, "PQnfields"}, {&libpq->value, "PQgetvalue"}, {&libpq->clear, "PQclear"}
+	};
 	void	   *library;
+	bool		is_whole = true;
 
 	load_file("libpqwalreceiver", false);
 	library = dlopen("libpq.so.5", RTLD_NOW | RTLD_NOLOAD);
 	if (library == NULL)
 		return false;
-	*(void **) &libpq->connect = dlsym(library, "PQconnectdb");
-	*(void **) &libpq->status = dlsym(library, "PQstatus");
-	*(void **) &libpq->error = dlsym(library, "PQerrorMessage");
-	*(void **) &libpq->finish = dlsym(library, "PQfinish");
-	*(void **) &libpq->exec = dlsym(library, "PQexec");
-	*(void **) &libpq->rows = dlsym(library, "PQntuples");
-	*(void **) &libpq->value = dlsym(library, "PQgetvalue");
-	*(void **) &libpq->clear = dlsym(library, "PQclear");
+	for (size_t i = 0; is_whole && i < lengthof(functions); i++)
+		is_whole = (*(void **) functions[i].place = dlsym(library, functions[i].name)) != NULL;
 	(void) dlclose(library);
-	return libpq->connect != NULL && libpq->status != NULL && libpq->error != NULL &&
-		libpq->finish != NULL && libpq->exec != NULL && libpq->rows != NULL &&
-		libpq->value != NULL && libpq->clear != NULL;
+	return is_whole;
 }
 
-/* NULL = the server would send its WAL. */
+static void
+disconnect(Libpq *libpq)
+{
+	libpq->finish(libpq->connection);
+	libpq->connection = NULL;
+}
+
+/* Whether the connection became ready in time.  A cancel is an error. */
+static bool
+wait_for(const Libpq *libpq, int event, int64 deadline_ns)
+{
+	for (;;)
+	{
+		int64		left_ms = (deadline_ns - pgraft_now_ns()) / 1000000;
+		int			events;
+
+		CHECK_FOR_INTERRUPTS();
+		if (left_ms <= 0)
+			return false;
+		events = WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | event,
+								   libpq->socket(libpq->connection), (long) left_ms,
+								   PG_WAIT_EXTENSION);
+		ResetLatch(MyLatch);
+		if (events & event)
+			return true;
+	}
+}
+
+/* Replaces the connection; returns why that failed, or NULL. */
 static char *
-try_upstream(const Libpq *libpq, const char *conninfo)
+connect_to(Libpq *libpq, const char *conninfo)
 {
-	void	   *connection = libpq->connect(conninfo);
-	char	   *error = NULL;
+	int64		deadline_ns;
+	int			state = POLLING_WRITING;
 
-	if (libpq->status(connection) != CONNECTED)
-		error = pchomp(libpq->error(connection));
-	libpq->finish(connection);
-	return error;
+	disconnect(libpq);
+	libpq->connection = libpq->start(conninfo);
+	deadline_ns = pgraft_now_ns() + CONNECT_LIMIT_MS * INT64CONST(1000000);
+	if (libpq->status(libpq->connection) == CONNECTION_IS_BAD)
+		state = POLLING_FAILED;
+	while (state != POLLING_OK && state != POLLING_FAILED)
+	{
+		if (!wait_for(libpq, state == POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,
+					  deadline_ns))
+			return psprintf("it did not accept a connection within %d ms", CONNECT_LIMIT_MS);
+		state = libpq->poll(libpq->connection);
+	}
+	return state == POLLING_OK ? NULL : pchomp(libpq->error(libpq->connection));
 }
 
-/* Whether this server would stop replaying the other's WAL; *finding says why. */
-static bool
-find_higher_limits(const Libpq *libpq, void *connection, int32 node_id, PgraftFinding *finding)
+/* Returns why the query failed, or NULL. */
+static char *
+ask(const Libpq *libpq, const char *query, Row *row)
 {
-	void	   *higher = libpq->exec(connection,
-									 psprintf(HIGHER_LIMITS, MaxConnections, max_worker_processes,
-											  max_wal_senders, max_prepared_xacts,
-											  max_locks_per_xact));
-	bool		is_found = libpq->rows(higher) > 0;
+	int64		deadline_ns = pgraft_now_ns() + QUERY_LIMIT_MS * INT64CONST(1000000);
+	bool		is_good = libpq->send(libpq->connection, query) != 0;
 
-	if (is_found)
-		*finding = (PgraftFinding) {
-			.subject = "replication",
-			.severity = "critical",
-			.text = psprintf("this server could not follow node %d if that became the primary: it has lower limits than %s",
-							 node_id, libpq->value(higher, 0, 0)),
-			.advice = psprintf("Set %s on this server, and restart it. These limits must be the same on all servers.",
-							   libpq->value(higher, 0, 0))
-		};
-	libpq->clear(higher);
-	return is_found;
-}
+	*row = (Row) {0};
+	while (is_good)
+	{
+		void	   *result;
 
-/* Whether pg_rewind would be refused by the other server; *finding says why. */
-static bool
-find_missing_grants(const Libpq *libpq, void *connection, int32 node_id, PgraftFinding *finding)
-{
-	void	   *missing = libpq->exec(connection, MISSING_GRANTS);
-	bool		is_found = libpq->rows(missing) > 0;
-
-	if (is_found)
-		*finding = (PgraftFinding) {
-			.subject = "replication",
-			.severity = "warning",
-			.text = psprintf("this server would be copied from node %d instead of rewound: the role may not execute %s",
-							 node_id, libpq->value(missing, 0, 0)),
-			.advice = psprintf("On the primary, in the database \"postgres\", run: GRANT EXECUTE ON FUNCTION %s TO %s;",
-							   libpq->value(missing, 0, 0), libpq->value(missing, 0, 1))
-		};
-	libpq->clear(missing);
-	return is_found;
+		if (libpq->is_busy(libpq->connection))
+		{
+			if (!wait_for(libpq, WL_SOCKET_READABLE, deadline_ns))
+				return psprintf("it did not answer within %d ms", QUERY_LIMIT_MS);
+			is_good = libpq->consume(libpq->connection) != 0;
+			continue;
+		}
+		if ((result = libpq->result(libpq->connection)) == NULL)
+			return NULL;
+		is_good = libpq->result_status(result) == RESULT_HAS_ROWS;
+		for (int i = 0; libpq->rows(result) > 0 &&
+			 i < Min(libpq->columns(result), (int) lengthof(row->values)); i++)
+			row->values[i] = pstrdup(libpq->value(result, 0, i));
+		libpq->clear(result);
+	}
+	return pchomp(libpq->error(libpq->connection));
 }
 
 /* What a session on the other server shows; returns how many findings that are. */
 static int32
-try_as_client(const Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *findings)
+check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings)
 {
-	void	   *connection = libpq->connect(psprintf("%s" AS_CLIENT, conninfo));
+	Row			higher;
+	Row			missing = {0};
 	int32		count = 0;
+	char	   *error = ask(libpq, psprintf(HIGHER_LIMITS, MaxConnections, max_worker_processes,
+											max_wal_senders, max_prepared_xacts,
+											max_locks_per_xact), &higher);
 
-	if (libpq->status(connection) != CONNECTED)
+	if (error == NULL)
+		error = ask(libpq, MISSING_GRANTS, &missing);
+	if (higher.values[0] != NULL)
 		findings[count++] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
+			.text = psprintf("this server could not follow node %d if that became the primary: it has lower limits than %s",
+							 node_id, higher.values[0]),
+			.advice = psprintf("Set %s on this server, and restart it. These limits must be the same on all servers.",
+							   higher.values[0])
+		};
+	if (error != NULL)
+		findings[count++] = (PgraftFinding) {
+			.subject = "replication",
+			.severity = "warning",
+			.text = psprintf("the limits and grants of node %d could not be checked: %s",
+							 node_id, error),
+			.advice = psprintf("Try again, and see the server log of node %d.", node_id)
+		};
+	else if (missing.values[1] != NULL)
+		findings[count++] = (PgraftFinding) {
+			.subject = "replication",
+			.severity = "warning",
+			.text = psprintf("this server would be copied from node %d instead of rewound: the role may not execute %s",
+							 node_id, missing.values[0]),
+			.advice = psprintf("On the primary, in the database \"postgres\", run: GRANT EXECUTE ON FUNCTION %s TO %s;",
+							   missing.values[0], missing.values[1])
+		};
+	return count;
+}
+
+/* The same server for a session.  Of two values of a parameter the later counts. */
+static char *
+as_client(const char *conninfo)
+{
+	bool		has_transaction_timeout = GetConfigOption("transaction_timeout", true, false) != NULL;
+
+	return psprintf("%s replication=false dbname=postgres client_encoding=SQL_ASCII options='%s%s'",
+					conninfo, SESSION_OPTIONS,
+					has_transaction_timeout ? " -c transaction_timeout=0" : "");
+}
+
+/* Connects as a standby, and then as pg_rewind; returns how many findings there are. */
+static int32
+try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *findings)
+{
+	char	   *error;
+
+	if ((error = connect_to(libpq, conninfo)) != NULL)
+		findings[0] = (PgraftFinding) {
+			.subject = "replication",
+			.severity = "critical",
+			.text = psprintf("this server could not follow node %d if that became the primary: %s",
+							 node_id, error),
+			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
+							   node_id)
+		};
+	else if ((error = connect_to(libpq, as_client(conninfo))) != NULL)
+		findings[0] = (PgraftFinding) {
+			.subject = "replication",
+			.severity = "critical",
 			.text = psprintf("this server could not be rewound or copied from node %d if that became the primary: %s",
-							 node_id, pchomp(libpq->error(connection))),
+							 node_id, error),
 			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"postgres\" from this server, and the role needs the privilege CONNECT on it.",
 							   node_id)
 		};
-	else
-	{
-		if (find_higher_limits(libpq, connection, node_id, &findings[count]))
-			count++;
-		if (find_missing_grants(libpq, connection, node_id, &findings[count]))
-			count++;
-	}
-	libpq->finish(connection);
-	return count;
+	return error != NULL ? 1 : check_in_session(libpq, node_id, findings);
 }
 
 /*
@@ -173,7 +287,8 @@ try_as_client(const Libpq *libpq, int32 node_id, const char *conninfo, PgraftFin
 PgraftFinding *
 pgraft_try_upstreams(int32 *count)
 {
-	Libpq		libpq;
+	/* Static, because it changes between PG_TRY and an error. */
+	static Libpq libpq;
 	PgraftRequest request;
 	PgraftResponse response;
 	PgraftFinding *findings;
@@ -184,25 +299,21 @@ pgraft_try_upstreams(int32 *count)
 	pgraft_request_init(&request, PGRAFT_REQ_UPSTREAMS, false, "find the other servers");
 	pgraft_call(&request, UPSTREAM_COLUMNS, &response);
 	findings = palloc0(sizeof(PgraftFinding) * (MOST_FINDINGS * response.rows + 1));
-	for (uint32 row = 0; row < response.rows; row++)
+	PG_TRY();
 	{
-		bool		isnull;
-		int32		node_id = pgraft_next_int32(&response, &isnull);
-		char	   *conninfo = text_to_cstring(pgraft_next_text(&response, &isnull));
-		char	   *error = try_upstream(&libpq, conninfo);
+		for (uint32 row = 0; row < response.rows; row++)
+		{
+			bool		isnull;
+			int32		node_id = pgraft_next_int32(&response, &isnull);
+			char	   *conninfo = text_to_cstring(pgraft_next_text(&response, &isnull));
 
-		CHECK_FOR_INTERRUPTS();
-		if (error != NULL)
-			findings[(*count)++] = (PgraftFinding) {
-				.subject = "replication",
-				.severity = "critical",
-				.text = psprintf("this server could not follow node %d if that became the primary: %s",
-								 node_id, error),
-				.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
-								   node_id)
-			};
-		else
-			*count += try_as_client(&libpq, node_id, conninfo, &findings[*count]);
+			*count += try_upstream(&libpq, node_id, conninfo, &findings[*count]);
+		}
 	}
+	PG_FINALLY();
+	{
+		disconnect(&libpq);
+	}
+	PG_END_TRY();
 	return findings;
 }

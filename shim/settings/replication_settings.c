@@ -1,0 +1,246 @@
+/*
+ * replication_settings.c
+ *	  The check hooks of pgraft.replication_conninfo and pgraft.replication_address.
+ *
+ * Why it is hard: values come from files and templates, with white space that means
+ * nothing and would break postgresql.auto.conf.  The connection string may have a
+ * password, which PostgreSQL shows wherever it shows the setting: so the setting holds a
+ * masked text, and the real one travels as the hook's "extra".  And release 1.1 started
+ * with any value, so an invalid one must not stop a start: it then counts as empty, and
+ * is a finding.
+ *
+ * Threading: the main thread of any process.
+ *
+ * On failure: at a reload or in ALTER SYSTEM the value is refused, with the cause and
+ * without the value.
+ */
+#include "settings/settings.h"
+
+#define WHITE_SPACE " \t\n\r\f\v"
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
+#define MAX_PORT 65535
+
+/* What a check hook hands to its assign hook. */
+typedef struct CheckedValue
+{
+	const char *problem;		/* a constant; NULL = the value is valid */
+	bool		has_secret;
+	char		text[FLEXIBLE_ARRAY_MEMBER];
+} CheckedValue;
+
+char	   *pgraft_replication_conninfo = "";
+bool		pgraft_conninfo_has_secret = false;
+const char *pgraft_conninfo_problem = NULL;
+const char *pgraft_address_problem = NULL;
+
+/* Whether a parameter of libpq is a password or a key. */
+static bool
+is_secret(const char *name, size_t length)
+{
+	static const char *const secrets[] = {
+		"password", "sslpassword", "oauth_client_secret", "scram_client_key", "scram_server_key"
+	};
+
+	for (size_t i = 0; i < lengthof(secrets); i++)
+		if (strlen(secrets[i]) == length && strncmp(name, secrets[i], length) == 0)
+			return true;
+	return false;
+}
+
+/* Finds the end of a value, by libpq's rules; returns what is wrong with it, or NULL. */
+static const char *
+scan_value(const char *value, size_t *length)
+{
+	bool		is_quoted = value[0] == '\'';
+	const char *at = value + (is_quoted ? 1 : 0);
+
+	for (; *at != '\0' && (is_quoted ? *at != '\'' : strchr(WHITE_SPACE, *at) == NULL); at++)
+	{
+		if (*at == '\\' && *++at == '\0')
+			return "It ends with a backslash.";
+		if (pgraft_is_control_character(*at))
+			return "A parameter's value contains a line break or another control character.";
+	}
+	if (is_quoted && *at++ != '\'')
+		return "A quoted value has no closing quote.";
+	*length = at - value;
+	return NULL;
+}
+
+static void
+append_parameter(StringInfo text, const char *name, size_t name_length,
+				 const char *value, size_t value_length)
+{
+	if (text->len > 0)
+		appendStringInfoChar(text, ' ');
+	appendBinaryStringInfo(text, name, (int) name_length);
+
+	/* libpq would take the next parameter for the missing value. */
+	appendStringInfoString(text, value_length == 0 ? "=''" : "=");
+	appendBinaryStringInfo(text, value, (int) value_length);
+}
+
+/*
+ * Writes the parameters with one blank between them, as they are and masked; returns
+ * what is wrong with them, or NULL.  No cause quotes the text: any part may be a password.
+ */
+static const char *
+clean_conninfo(const char *at, StringInfo clean, StringInfo masked)
+{
+	for (at += strspn(at, WHITE_SPACE); *at != '\0'; at += strspn(at, WHITE_SPACE))
+	{
+		const char *name = at;
+		size_t		name_length = strspn(name, NAME_CHARACTERS);
+		size_t		length;
+		const char *problem;
+
+		at += name_length;
+		if (strncmp(at, "://", 3) == 0)
+			return "It is a URI, to which pgraft cannot add the primary's host and port.";
+		at += strspn(at, WHITE_SPACE);
+		if (name_length == 0 || *at++ != '=')
+			return "A parameter is not of the form name=value, with a name in lower case.";
+		at += strspn(at, WHITE_SPACE);
+		if ((problem = scan_value(at, &length)) != NULL)
+			return problem;
+		append_parameter(clean, name, name_length, at, length);
+		if (is_secret(name, name_length))
+			append_parameter(masked, name, name_length, PGRAFT_MASK, strlen(PGRAFT_MASK));
+		else
+			append_parameter(masked, name, name_length, at, length);
+		at += length;
+	}
+	return NULL;
+}
+
+static bool
+is_port(const char *text)
+{
+	size_t		digits = strspn(text, "0123456789");
+
+	return text[digits] == '\0' && digits >= 1 && digits <= 5 &&
+		atoi(text) >= 1 && atoi(text) <= MAX_PORT;
+}
+
+/* As clean_conninfo.  An IPv6 address has more than one colon, and no port. */
+static const char *
+clean_address(const char *given, StringInfo clean)
+{
+	const char *colon;
+
+	appendStringInfoString(clean, given + strspn(given, WHITE_SPACE));
+	while (clean->len > 0 && strchr(WHITE_SPACE, clean->data[clean->len - 1]) != NULL)
+		clean->data[--clean->len] = '\0';
+	if (clean->len == 0)
+		return NULL;
+	colon = strchr(clean->data, ':');
+	if (colon == NULL || colon != strrchr(clean->data, ':'))
+		colon = clean->data + clean->len;
+	else if (!is_port(colon + 1))
+		return "The port is not a number from 1 to 65535.";
+	for (const char *at = clean->data; at < colon; at++)
+		if (pgraft_is_control_character(*at))
+			return "It contains a line break or another control character.";
+
+	/* A directory of Unix sockets, for servers on one machine. */
+	if (clean->data[0] == '/' || pgraft_is_host(clean->data, colon - clean->data))
+		return NULL;
+	return "The host is not a host name or an IP address of one machine, without spaces or brackets.";
+}
+
+/*
+ * Makes "shown" the value of the setting and "real" the one in use, or refuses the value.
+ */
+static bool
+take_value(const char *name, char **newval, void **extra, const char *problem,
+		   const char *shown, const char *real)
+{
+	CheckedValue *checked;
+	char	   *copy;
+
+	if (problem != NULL)
+	{
+		if (!process_shared_preload_libraries_in_progress)
+		{
+			GUC_check_errmsg("invalid value for parameter \"%s\"", name);
+			GUC_check_errdetail("%s", problem);
+			return false;
+		}
+		ereport(WARNING,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pgraft: [7] the value of \"%s\" is not valid, and is ignored", name),
+				 errdetail("%s", problem)));
+		shown = real = "";
+	}
+	checked = pgraft_guc_malloc(offsetof(CheckedValue, text) + strlen(real) + 1);
+	copy = pgraft_guc_malloc(strlen(shown) + 1);
+	if (checked == NULL || copy == NULL)
+	{
+		pgraft_guc_free(checked);
+		pgraft_guc_free(copy);
+		GUC_check_errcode(ERRCODE_OUT_OF_MEMORY);
+		GUC_check_errmsg("out of memory");
+		return false;
+	}
+	checked->problem = problem;
+	checked->has_secret = strcmp(shown, real) != 0;
+	memcpy(checked->text, real, strlen(real) + 1);
+	memcpy(copy, shown, strlen(shown) + 1);
+	pgraft_guc_free(*newval);
+	*newval = copy;
+	*extra = checked;
+	return true;
+}
+
+bool
+pgraft_check_replication_conninfo(char **newval, void **extra, GucSource source)
+{
+	StringInfoData clean;
+	StringInfoData masked;
+	const char *problem;
+	bool		is_taken;
+
+	initStringInfo(&clean);
+	initStringInfo(&masked);
+	problem = clean_conninfo(*newval, &clean, &masked);
+	is_taken = take_value("pgraft.replication_conninfo", newval, extra, problem,
+						  masked.data, clean.data);
+	if (!is_taken)
+		GUC_check_errhint(PGRAFT_CONNINFO_ADVICE);
+	pfree(clean.data);
+	pfree(masked.data);
+	return is_taken;
+}
+
+void
+pgraft_assign_replication_conninfo(const char *newval, void *extra)
+{
+	CheckedValue *checked = extra;
+
+	pgraft_replication_conninfo = checked->text;
+	pgraft_conninfo_has_secret = checked->has_secret;
+	pgraft_conninfo_problem = checked->problem;
+}
+
+bool
+pgraft_check_replication_address(char **newval, void **extra, GucSource source)
+{
+	StringInfoData clean;
+	const char *problem;
+	bool		is_taken;
+
+	initStringInfo(&clean);
+	problem = clean_address(*newval, &clean);
+	is_taken = take_value("pgraft.replication_address", newval, extra, problem,
+						  clean.data, clean.data);
+	if (!is_taken)
+		GUC_check_errhint(PGRAFT_ADDRESS_ADVICE);
+	pfree(clean.data);
+	return is_taken;
+}
+
+void
+pgraft_assign_replication_address(const char *newval, void *extra)
+{
+	pgraft_address_problem = ((CheckedValue *) extra)->problem;
+}
