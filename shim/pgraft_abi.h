@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			8u
+#define PGRAFT_ABI_VERSION			9u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -118,6 +118,14 @@ typedef struct PgraftHandshake
 #define PGRAFT_PERMIT_EPOCH(permit) ((permit) >> (PGRAFT_PERMIT_END_BITS + 1))
 #define PGRAFT_PERMIT_NOT_NEEDED	((UINT64_C(1) << PGRAFT_PERMIT_END_BITS) - 1)
 
+/* When a member requires the key that follows from database_nonce. */
+typedef enum PgraftKeyMode
+{
+	PGRAFT_KEY_AUTO = 0,
+	PGRAFT_KEY_ON = 1,
+	PGRAFT_KEY_OFF = 2
+} PgraftKeyMode;
+
 /*
  * What is to be said of a setting, judged by the shim (guc_findings.c).
  */
@@ -186,6 +194,10 @@ typedef struct PgraftConfig
 	const char *replication_conninfo;	/* libpq's parameters for it, but for those */
 	int32_t		manage_replication; /* 0 or 1 */
 	int32_t		failover_priority;	/* 0 = this server is never promoted */
+	const uint8_t *database_nonce;	/* random bytes that only physical copies of
+									 * the database share */
+	int32_t		database_nonce_bytes;	/* 0 = there are none */
+	int32_t		authenticate_members;	/* PgraftKeyMode; taken over at a reload */
 } PgraftConfig;
 
 /*

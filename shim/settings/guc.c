@@ -15,6 +15,7 @@
  */
 #include "settings/settings.h"
 
+#include "catalog/pg_control.h"
 #include "postmaster/bgworker.h"
 #include "utils/builtins.h"
 
@@ -41,6 +42,7 @@ char	   *pgraft_role = "";
 
 static char *replication_address = "";
 static char *masked_conninfo = "";
+static int	authenticate_members = PGRAFT_KEY_AUTO;
 static int	failover_priority = 1;
 
 static int	snapshot_interval_entries = 10000;
@@ -99,6 +101,17 @@ define_bool(const char *name, const char *description, bool *variable,
 
 	DefineCustomBoolVariable(name, description, NULL, variable, *variable,
 							 context, 0, check, NULL, NULL);
+	refuse_bad_value(name, given);
+}
+
+static void
+define_enum(const char *name, const char *description, int *variable,
+			const struct config_enum_entry *values, GucContext context)
+{
+	char	   *given = value_given(name);
+
+	DefineCustomEnumVariable(name, description, NULL, variable, *variable, values,
+							 context, 0, NULL, NULL, NULL);
 	refuse_bad_value(name, given);
 }
 
@@ -185,6 +198,18 @@ define_metrics(void)
 static void
 define_security(void)
 {
+	static const struct config_enum_entry modes[] = {
+		{"auto", PGRAFT_KEY_AUTO, false},
+		{"on", PGRAFT_KEY_ON, false}, {"true", PGRAFT_KEY_ON, true},
+		{"yes", PGRAFT_KEY_ON, true}, {"1", PGRAFT_KEY_ON, true},
+		{"off", PGRAFT_KEY_OFF, false}, {"false", PGRAFT_KEY_OFF, true},
+		{"no", PGRAFT_KEY_OFF, true}, {"0", PGRAFT_KEY_OFF, true},
+		{NULL, 0, false}
+	};
+
+	define_enum("pgraft.authenticate_members",
+				"Peers must prove that they have the same database; auto is on for new managed clusters.",
+				&authenticate_members, modes, PGC_SIGHUP);
 	define_bool("pgraft.auth_enabled",
 				"Peers must prove that they know the cluster secret.",
 				&pgraft_auth_enabled, PGC_POSTMASTER, NULL);
@@ -286,4 +311,7 @@ pgraft_fill_config(PgraftConfig *config)
 	config->replication_address = replication_address;
 	config->replication_conninfo = pgraft_replication_conninfo;
 	config->failover_priority = failover_priority;
+	config->database_nonce = (const uint8_t *) GetMockAuthenticationNonce();
+	config->database_nonce_bytes = MOCK_AUTH_NONCE_LEN;
+	config->authenticate_members = authenticate_members;
 }

@@ -99,11 +99,7 @@ public interface IRaftNode : IAsyncDisposable
     /// Answers requests that other members forwarded here. Set before <see cref="StartAsync"/>.
     /// It must answer errors inside its own format; an exception closes the connection.
     /// </summary>
-    Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<ReadOnlyMemory<byte>>>? ForwardHandler
-    {
-        get;
-        set;
-    }
+    ForwardHandler? ForwardHandler { get; set; }
 
     /// <summary>
     /// Leader only: catches the node up, then makes it a voter; returns when the new

@@ -217,6 +217,9 @@ public sealed record NodeFacts(IReadOnlyList<PeerView> Peers, double? SyncMs, in
 
     /// <summary>Nodes that should be members beside this one, and were founded apart.</summary>
     public IReadOnlyList<int> FoundedApart { get; init; } = [];
+
+    /// <summary>Why peers are not authenticated; null = they are, or need not be.</summary>
+    public OpenPort? OpenPort { get; init; }
 }
 
 /// <summary>A log entry to be shown.</summary>
@@ -272,6 +275,10 @@ public sealed record NodeOptions
     /// is demanded.</summary>
     public string? SecretFile { get; init; }
 
+    /// <summary>What members authenticate each other by where there is neither a secret nor TLS;
+    /// null = nothing.</summary>
+    public SharedDatabase? Database { get; init; }
+
     /// <summary>Version of the extension, shown to peers.</summary>
     public required string Version { get; init; }
 
@@ -313,6 +320,12 @@ public sealed record RuntimeOptions
     /// <summary>What members show one another, and accept; null = no TLS. Whether there is any is
     /// decided at the start.</summary>
     public TlsFiles? Tls { get; init; }
+
+    /// <summary>When the key of <see cref="NodeOptions.Database"/> is required.</summary>
+    public KeyMode KeyMode { get; init; }
+
+    /// <summary>Whether this member takes part in managing its database.</summary>
+    public bool ManagesDatabase { get; init; }
 }
 
 /// <summary>Files in PEM format.</summary>

@@ -16,4 +16,9 @@ public static class RandomNumber
         byte[] bytes = Guid.NewGuid().ToByteArray();
         return BitConverter.ToUInt64(bytes) ^ BitConverter.ToUInt64(bytes, sizeof(ulong));
     }
+
+    /// <summary>So many random bytes, as <see cref="Next"/> makes them.</summary>
+    internal static byte[] Bytes(int count) =>
+        [.. Enumerable.Range(0, count).Chunk(sizeof(ulong))
+            .SelectMany(chunk => BitConverter.GetBytes(Next()).Take(chunk.Length))];
 }

@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 8;
+    public const uint Version = 9;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -99,6 +99,9 @@ internal unsafe struct PgraftConfig
     public byte* ReplicationConninfo;
     public int ManageReplication;
     public int FailoverPriority;
+    public byte* DatabaseNonce;
+    public int DatabaseNonceBytes;
+    public int AuthenticateMembers;
 }
 
 [StructLayout(LayoutKind.Sequential)]

@@ -35,6 +35,7 @@ internal static unsafe class ConfigReader
                 SecretFile = config->AuthEnabled != 0
                     ? CText.Read(config->ClusterSecretFile)
                     : null,
+                Database = ReadDatabase(config),
                 Version = CText.Read(config->Version),
                 Runtime = ReadRuntime(config),
             },
@@ -68,6 +69,14 @@ internal static unsafe class ConfigReader
         }
     }
 
+    private static SharedDatabase? ReadDatabase(PgraftConfig* config) =>
+        config->DatabaseNonceBytes <= 0
+            ? null
+            : new SharedDatabase(
+                new ReadOnlySpan<byte>(config->DatabaseNonce, config->DatabaseNonceBytes).ToArray(),
+                Path.Combine(CText.Read(config->DatabaseDir), "pgraft_authenticates"),
+                RecordName: "database");
+
     private static Finding[] ReadFindings(PgraftConfig* config)
     {
         var findings = new Finding[config->FindingsCount];
@@ -92,6 +101,8 @@ internal static unsafe class ConfigReader
         BatchSizeEntries = config->BatchSizeEntries,
         MaxBatchDelayMs = config->MaxBatchDelayMs,
         CompactionThresholdRevisions = config->CompactionThresholdRevisions,
+        KeyMode = (KeyMode)config->AuthenticateMembers,
+        ManagesDatabase = config->ManageReplication != 0,
         Tls = config->TlsEnabled != 0
             ? new TlsFiles(
                 CText.Read(config->TlsCertFile), CText.Read(config->TlsKeyFile),

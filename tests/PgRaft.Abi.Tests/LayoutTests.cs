@@ -35,6 +35,7 @@ public class LayoutTests
         ["PgraftLogLevel"] = (typeof(AbiLogLevel), "PGRAFT_LOG_"),
         ["PgraftRequestCode"] = (typeof(RequestCode), "PGRAFT_REQ_"),
         ["PgraftOrderCode"] = (typeof(AbiOrder), "PGRAFT_ORDER_"),
+        ["PgraftKeyMode"] = (typeof(KeyMode), "PGRAFT_KEY_"),
         ["PgraftJoin"] = (typeof(JoinKind), "PGRAFT_JOIN_"),
         ["PgraftServerRole"] = (typeof(ServerRole), "PGRAFT_SERVER_"),
         ["PgraftValueTag"] = (typeof(ValueTag), "PGRAFT_VALUE_"),

@@ -94,6 +94,9 @@ print_config(void)
 	FIELD(PgraftConfig, replication_conninfo);
 	FIELD(PgraftConfig, manage_replication);
 	FIELD(PgraftConfig, failover_priority);
+	FIELD(PgraftConfig, database_nonce);
+	FIELD(PgraftConfig, database_nonce_bytes);
+	FIELD(PgraftConfig, authenticate_members);
 }
 
 static void

@@ -5,6 +5,7 @@
 using System.Diagnostics;
 using PgRaft.Consensus.Engine;
 using PgRaft.Consensus.Transport;
+using PgRaft.Consensus.Transport.Security;
 using PgRaft.Core;
 
 namespace PgRaft.Consensus.Membership;
@@ -22,6 +23,10 @@ internal static class Invitation
         "It has created a cluster of its own, with log entries. If they are not needed, stop "
         + "its server, remove pgraft.initial_cluster from its settings, empty its pgraft.data_dir, "
         + "start it, and add it again.";
+
+    private const string KeyHint =
+        "A member of a managed database must be a copy of it: stop that server, copy the primary "
+        + "there with pg_basebackup, and add it again. Check its pgraft.node_id and release, too.";
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -86,6 +91,9 @@ internal static class Invitation
         refusal.Contains(Hello.FoundedApart, StringComparison.Ordinal)
             || refusal.Contains(Hello.FoundedApartBefore, StringComparison.Ordinal);
 
+    private static bool IsForKey(string refusal) =>
+        refusal.Contains(MemberKey.NotProved, StringComparison.Ordinal);
+
     private static async Task<Missed?> AskAsync(
         Peer peer, long term, FrameWriter request, TimeSpan timeout, CancellationToken token)
     {
@@ -105,6 +113,7 @@ internal static class Invitation
                 throw new PgraftException(
                     StatusCode.WrongState, $"node {peer.Address.NodeId} cannot be added", e.Message,
                     e.IsVersionRefusal ? VersionHint
+                        : IsForKey(e.Message) ? KeyHint
                         : IsForFounding(e.Message) ? FoundingHint : IdentityHint,
                     e);
             }

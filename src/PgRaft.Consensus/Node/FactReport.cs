@@ -20,6 +20,7 @@ internal sealed class FactReport(
         versions.Written)
     {
         Certificates = security.Certificates,
+        OpenPort = security.Key?.OpenPort,
         FoundedApart = conflicts.FoundedApart,
     };
 

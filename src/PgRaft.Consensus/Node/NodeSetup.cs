@@ -17,8 +17,7 @@ namespace PgRaft.Consensus.Node;
 internal sealed record NodeSetup(
     NodeOptions Options, Func<RuntimeOptions> Runtime, ReplicationSettings Replication,
     StateMachine StateMachine, NodeLifetime Life, NodeMeters Meters,
-    Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<ReadOnlyMemory<byte>>> Forwarded,
-    ILogger Logger)
+    ForwardHandler Forwarded, ILogger Logger)
 {
     /// <summary>This node.</summary>
     public int SelfId => Options.Self.NodeId;

@@ -27,6 +27,7 @@ public sealed partial class RaftNode : IRaftNode
     private NodeParts? _parts;
     private PeerListener? _listener;
     private Task _reloading = Task.CompletedTask;
+    private Task _keepingKey = Task.CompletedTask;
     private int _stopped;
 
     /// <summary>Prepares a node; nothing is opened before <see cref="StartAsync"/>.</summary>
@@ -52,9 +53,7 @@ public sealed partial class RaftNode : IRaftNode
     public Task<PgraftException> Failure => _life.Failure;
 
     /// <inheritdoc/>
-    public Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<ReadOnlyMemory<byte>>>?
-        ForwardHandler
-    { get; set; }
+    public ForwardHandler? ForwardHandler { get; set; }
 
     /// <inheritdoc/>
     public NodeMeters Meters { get; } = new();
@@ -98,6 +97,7 @@ public sealed partial class RaftNode : IRaftNode
             await parts.Cluster.Conflicts.WaitForConflictingPeersAsync(token).ConfigureAwait(false);
             await parts.Cluster.Engines.StartAsync(token).ConfigureAwait(false);
             await parts.Member.Keeper.SettleAsync(token).ConfigureAwait(false);
+            KeepKey(parts);
             LogStarted(
                 _logger, _setup.SelfId, _options.ListenAddress, port, _options.Self.Host,
                 parts.Member.Log.Term, parts.Member.Log.Records.LastIndex);
@@ -117,6 +117,7 @@ public sealed partial class RaftNode : IRaftNode
         Volatile.Write(ref _runtime, options);
         _setup.Replication.SetBatchDelay(options.MaxBatchDelayMs);
         _parts?.Member.Applier.OptionsChanged();
+        _security.Key?.Review();
         _reloading = ReloadSecurityAsync(_reloading, options.Tls);
     }
 
@@ -130,6 +131,7 @@ public sealed partial class RaftNode : IRaftNode
 
         _security.Dispose();
         await _life.StopAsync().ConfigureAwait(false);
+        await _keepingKey.ConfigureAwait(false);
         if (_listener is not null)
         {
             await _listener.DisposeAsync().ConfigureAwait(false);
@@ -255,11 +257,11 @@ public sealed partial class RaftNode : IRaftNode
     public string? FindLostAddress() => _listener?.FindLostAddress()?.ToString();
 
     private ValueTask<ReadOnlyMemory<byte>> HandleForwardedAsync(
-        ReadOnlyMemory<byte> request, CancellationToken token)
+        int senderId, ReadOnlyMemory<byte> request, CancellationToken token)
     {
         var handler = ForwardHandler
             ?? throw new InvalidDataException("This node takes no forwarded requests.");
-        return handler(request, token);
+        return handler(senderId, request, token);
     }
 
     private NodeParts Open(DateTimeOffset startedAt)
@@ -270,10 +272,29 @@ public sealed partial class RaftNode : IRaftNode
             LogDamagedSnapshot(_logger, rejected);
         }
 
+        if (_security == PeerSecurity.None && _options.Database is { } database)
+        {
+            var configurations = _storage.Configurations;
+            _security = PeerSecurity.Of(new MemberKey(
+                _options, database, _setup.Runtime,
+                () => configurations.Latest.Configuration.Addresses.Select(a => a.NodeId)));
+        }
+
         _parts = new NodeParts(_setup, _storage, _security, startedAt);
         _parts.Changed += () => StatusChanged?.Invoke();
         _parts.Member.Applier.Start();
         return _parts;
+    }
+
+    private void KeepKey(NodeParts parts)
+    {
+        if (_security.Key is { } key)
+        {
+            parts.Member.Keeper.Settled += key.Review;
+            parts.Cluster.Engines.Started += key.Review;
+            _keepingKey = _life.RunAsync(() => key.KeepAsync(
+                id => _ = parts.Member.Others.Find(id)?.GreetAsync(), _logger, _life.Stopping));
+        }
     }
 
     private Task ListenAsync(NodeParts parts, int port, CancellationToken token)

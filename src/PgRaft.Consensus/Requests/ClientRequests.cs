@@ -9,8 +9,7 @@ namespace PgRaft.Consensus.Requests;
 
 /// <summary>Answers followers.</summary>
 internal sealed class ClientRequests(
-    PeerAdmission admission, Reads reads,
-    Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<ReadOnlyMemory<byte>>> forwarded)
+    PeerAdmission admission, Reads reads, ForwardHandler forwarded)
 {
     /// <summary>A follower has a read to confirm.</summary>
     public async ValueTask ReadIndexAsync(int sender, FrameWriter answer, CancellationToken token)
@@ -32,7 +31,7 @@ internal sealed class ClientRequests(
         int sender, ReadOnlyMemory<byte> body, FrameWriter answer, CancellationToken token)
     {
         admission.RefuseFormerMember(sender);
-        var result = await forwarded(body, token).ConfigureAwait(false);
+        var result = await forwarded(sender, body, token).ConfigureAwait(false);
         answer.Raw(result.Span);
     }
 }

@@ -55,6 +55,9 @@ internal sealed record Hello(
     /// <summary>Whether it is about to add the receiver.</summary>
     public bool IsInvitation { get; init; }
 
+    /// <summary>For the proof of the member key; empty = the caller offers none.</summary>
+    public ReadOnlyMemory<byte> Challenge { get; init; }
+
     /// <summary>Reads a hello.</summary>
     /// <exception cref="InvalidDataException">Not one.</exception>
     public static Hello Read(ReadOnlyMemory<byte> body)
@@ -77,6 +80,7 @@ internal sealed record Hello(
             DataDir = ReadId(ref reader),
             ExpectedDataDirId = ReadId(ref reader),
             IsInvitation = !reader.Rest.IsEmpty && reader.Byte() != 0,
+            Challenge = reader.Rest.IsEmpty ? default : reader.Bytes(),
         };
     }
 
@@ -91,7 +95,7 @@ internal sealed record Hello(
         .Int32(NodeId).Int32(TargetId).Int32(ElectionTimeoutMs).Text(Version)
         .Int32(Versions.Data.Oldest).Int32(Versions.Data.Newest).Int32(DataHeld)
         .Bytes(DataDir.ToByteArray()).Bytes(ExpectedDataDirId.ToByteArray())
-        .Byte(IsInvitation ? (byte)1 : (byte)0);
+        .Byte(IsInvitation ? (byte)1 : (byte)0).Bytes(Challenge.Span);
 
     /// <summary>The protocol version to speak with another node; 0 = there is none.</summary>
     public int ProtocolWith(Hello other) =>

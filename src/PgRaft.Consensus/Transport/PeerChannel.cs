@@ -316,7 +316,7 @@ internal sealed class PeerChannel : IAsyncDisposable
             await socket.ConnectAsync(addresses, _target.Port, token).ConfigureAwait(false);
             var stream = await SecureAsync(socket, token).ConfigureAwait(false);
             frames = new FrameStream(stream, _meters);
-            await GreetAsync(mine, frames, token).ConfigureAwait(false);
+            await GreetAsync(mine, frames, limit).ConfigureAwait(false);
         }
         catch
         {
@@ -361,14 +361,47 @@ internal sealed class PeerChannel : IAsyncDisposable
         return [.. addresses[first..], .. addresses[..first]];
     }
 
-    private async ValueTask GreetAsync(Hello mine, FrameStream frames, CancellationToken token)
-    {
-        var writer = new FrameWriter();
-        mine.Write(writer);
-        await frames.WriteAsync(writer.Finish(MessageType.Hello, 0), token).ConfigureAwait(false);
-        var answer = await frames.ReadAsync(Hello.MaxBytes, token).ConfigureAwait(false)
+    private async ValueTask<Frame> ReadAnswerAsync(FrameStream frames, CancellationToken token) =>
+        await frames.ReadAsync(Hello.MaxBytes, token).ConfigureAwait(false)
             ?? throw new IOException($"node {_target.NodeId} closed the connection during the "
                 + "handshake; see its log for the reason");
+
+    // The answer to the hello, and what the other side has proved before it.
+    private async ValueTask<(Frame Answer, KeyProof Proof)> SayHelloAsync(
+        Hello mine, FrameStream frames, CancellationTokenSource limit)
+    {
+        var (key, token, writer) = (_security.Key, limit.Token, new FrameWriter());
+        if (key is not null)
+        {
+            mine = mine with { Challenge = RandomNumber.Bytes(KeyExchange.ChallengeBytes) };
+        }
+
+        mine.Write(writer);
+        await frames.WriteAsync(writer.Finish(MessageType.Hello, 0), token).ConfigureAwait(false);
+        var answer = await ReadAnswerAsync(frames, token).ConfigureAwait(false);
+        if (key is null || !KeyExchange.BeginsWith(answer))
+        {
+            return (answer, default);
+        }
+
+        // The further round trip must not shorten the distance that a member may be away.
+        limit.CancelAfter(ConnectLimitOf(mine));
+        var proof = await KeyExchange.AsCallerAsync(key, mine, answer, frames, token)
+            .ConfigureAwait(false);
+        return (await ReadAnswerAsync(frames, token).ConfigureAwait(false), proof);
+    }
+
+    private async ValueTask GreetAsync(
+        Hello mine, FrameStream frames, CancellationTokenSource limit)
+    {
+        var (answer, proof) = await SayHelloAsync(mine, frames, limit).ConfigureAwait(false);
+        if (proof.Key is null && _security.Key is { IsRequired: true })
+        {
+            throw new PeerRefusedException(
+                $"node {_target.NodeId} {MemberKey.NotProved}: {MemberKey.Causes}",
+                isForVersion: false);
+        }
+
         var reader = new BodyReader(answer.Body);
         if (reader.Byte() != 0)
         {
@@ -382,6 +415,7 @@ internal sealed class PeerChannel : IAsyncDisposable
                 $"node {_target.NodeId} is not the expected node: {identity}", isForVersion: false);
         }
 
+        _security.Key?.Heard(theirs.NodeId, proof);
         _heard?.Invoke(theirs);
         if (theirs.VersionRefusal(mine) is { } reason)
         {

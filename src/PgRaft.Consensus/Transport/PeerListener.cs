@@ -193,10 +193,10 @@ internal sealed partial class PeerListener : IAsyncDisposable
             from = socket.RemoteEndPoint?.ToString() ?? from;
             var stream = await SecureAsync(socket).ConfigureAwait(false);
             await using var frames = new FrameStream(stream, Meters);
-            if (await GreetAsync(frames, from).ConfigureAwait(false) is { } peer)
+            if (await GreetAsync(frames, from).ConfigureAwait(false) is var (peer, isProved))
             {
                 _newcomers.Leave(socket);
-                await ServeIfFewAsync(peer, frames).ConfigureAwait(false);
+                await ServeIfFewAsync(peer, isProved, frames).ConfigureAwait(false);
             }
         }
         catch (Exception e)
@@ -213,13 +213,13 @@ internal sealed partial class PeerListener : IAsyncDisposable
         }
     }
 
-    private async Task ServeIfFewAsync(Hello peer, FrameStream frames)
+    private async Task ServeIfFewAsync(Hello peer, bool isProved, FrameStream frames)
     {
         try
         {
             if (Interlocked.Increment(ref _connections) <= MaxConnections)
             {
-                await ServeRequestsAsync(peer, frames).ConfigureAwait(false);
+                await ServeRequestsAsync(peer, isProved, frames).ConfigureAwait(false);
             }
         }
         finally
@@ -236,7 +236,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
             .ConfigureAwait(false);
     }
 
-    private async Task<Hello?> GreetAsync(FrameStream frames, string from)
+    private async Task<(Hello Peer, bool IsProved)?> GreetAsync(FrameStream frames, string from)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token);
         limit.CancelAfter(HelloTimeout);
@@ -245,6 +245,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
             return null;
         }
 
+        var proof = await ExchangeKeyAsync(peer, frames, limit.Token).ConfigureAwait(false);
         var mine = _handler.Greeting(peer);
         var answer = new FrameWriter();
         string? foreign = peer.IdentityRefusal(mine);
@@ -258,14 +259,37 @@ internal sealed partial class PeerListener : IAsyncDisposable
         if (foreign is null)
         {
             mine.Write(answer);
+            Security.Key?.Heard(peer.NodeId, proof);
         }
 
         Note(peer.NodeId, from, foreign, reason);
 
         await frames.WriteAsync(answer.Finish(MessageType.Hello, 0), limit.Token)
             .ConfigureAwait(false);
-        return reason is null ? peer : null;
+        return reason is null ? (peer, proof.Key is not null) : null;
     }
+
+    // First of all: a hello changes what this node knows, and the answer tells of the cluster.
+    private async Task<KeyProof> ExchangeKeyAsync(
+        Hello peer, FrameStream frames, CancellationToken token)
+    {
+        var proof = Security.Key is { } key && !peer.Challenge.IsEmpty
+            ? await KeyExchange.AsCalledAsync(key, OwnId, peer, frames, token).ConfigureAwait(false)
+            : default;
+        if (KeyRefusal(peer, proof.Key is not null) is { } refusal)
+        {
+            var answer = new FrameWriter().Byte(1).Text(refusal).Finish(MessageType.Hello, 0);
+            await frames.WriteAsync(answer, token).ConfigureAwait(false);
+            throw new InvalidDataException(refusal);
+        }
+
+        return proof;
+    }
+
+    private string? KeyRefusal(Hello peer, bool isProved) =>
+        !isProved && Security.Key is { IsRequired: true }
+            ? $"node {peer.NodeId} {MemberKey.NotProved}: {MemberKey.Causes}"
+            : null;
 
     private void Note(int nodeId, string from, string? foreign, string? reason)
     {
@@ -301,7 +325,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
             : throw Hello.NotSpoken(null);
     }
 
-    private async Task ServeRequestsAsync(Hello peer, FrameStream frames)
+    private async Task ServeRequestsAsync(Hello peer, bool isProved, FrameStream frames)
     {
         using var connection = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token);
         using var turns = new SemaphoreSlim(MaxConcurrentRequests);
@@ -310,6 +334,12 @@ internal sealed partial class PeerListener : IAsyncDisposable
             while (await frames.ReadAsync(FrameStream.MaxBodyBytes, connection.Token)
                 .ConfigureAwait(false) is { } request)
             {
+                // The connection may be older than the requirement.
+                if (KeyRefusal(peer, isProved) is { } refusal)
+                {
+                    throw new InvalidDataException(refusal);
+                }
+
                 if (peer.Kind == ChannelKind.Client)
                 {
                     await turns.WaitAsync(connection.Token).ConfigureAwait(false);

@@ -10,6 +10,9 @@ internal readonly record struct ForwardedRequest(RequestId Id, ReadOnlyMemory<by
     private const int FrameAt = RequestId.EncodedBytes;
     private const int BodyAt = FrameAt + Wire.LengthBytes;
 
+    /// <summary>The member whose connection it came over; not a part of the bytes.</summary>
+    public int SenderId { get; init; }
+
     /// <summary>Takes the bytes apart; the body is at least as long as a request header.</summary>
     public static ForwardedRequest Read(ReadOnlyMemory<byte> bytes)
     {

@@ -35,6 +35,7 @@ internal sealed class FindingReport(
             .. PlaceFindings.Of(options, status, facts, node.FindLostAddress()),
             .. Findings.Of(options, status, facts),
             .. CertificateFindings.Of(facts, DateTimeOffset.UtcNow),
+            .. AuthenticationFindings.Of(facts),
             .. ReachFindings.Of(status, facts, Stopwatch.GetTimestamp()),
         ];
     }

@@ -24,6 +24,9 @@ internal sealed class RequestContext(
     /// <summary>Another member passed it on because it takes this node for the leader.</summary>
     public bool IsForwarded => forwarded is not null;
 
+    /// <summary>The member whose connection it came over; 0 = it is a client's.</summary>
+    public int SenderId => forwarded?.SenderId ?? 0;
+
     /// <summary>The id that the request was given where its client is; only when forwarded.
     /// </summary>
     public RequestId Id => forwarded?.Id ?? default;

@@ -45,9 +45,9 @@ internal sealed class RequestDispatcher(
 
     /// <summary>Answers a request that another member passed on.</summary>
     public async ValueTask<ReadOnlyMemory<byte>> ExecuteForwardedAsync(
-        ReadOnlyMemory<byte> bytes, CancellationToken gone)
+        int senderId, ReadOnlyMemory<byte> bytes, CancellationToken gone)
     {
-        var request = ForwardedRequest.Read(bytes);
+        var request = ForwardedRequest.Read(bytes) with { SenderId = senderId };
 
         // Not disposed: the answer lives in the buffer. Forwardable requests have short ones, for
         // which nothing is reserved.

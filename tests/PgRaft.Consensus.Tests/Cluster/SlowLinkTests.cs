@@ -77,7 +77,7 @@ public sealed class SlowLinkTests
         await using var cluster = await FoundAsync(2, network);
         foreach (var node in cluster.Nodes)
         {
-            node.Node.ForwardHandler = (request, _) => new(request[..1]);
+            node.Node.ForwardHandler = (_, request, _) => new(request[..1]);
         }
 
         var follower = (await cluster.RolesAsync()).Followers[0];

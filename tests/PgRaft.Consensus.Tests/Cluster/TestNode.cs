@@ -52,6 +52,9 @@ internal sealed class TestNode : IAsyncDisposable
     /// <summary>Where it listens from its next start on; 0 = at its address.</summary>
     public int ListenPort { get; set; }
 
+    /// <summary>The database of its next start.</summary>
+    public SharedDatabase? Database { get; set; }
+
     public RaftNode Node => Running.Node;
 
     public StateMachine StateMachine => Running.StateMachine;
@@ -152,6 +155,7 @@ internal sealed class TestNode : IAsyncDisposable
         ElectionTimeoutMs = ElectionTimeout > 0 ? ElectionTimeout : _cluster.ElectionTimeout,
         HeartbeatIntervalMs = _cluster.ElectionTimeout / 10,
         SecretFile = _cluster.SecretFile,
+        Database = Database,
         Version = Version,
         Runtime = _cluster.Runtime,
         Io = Io,

@@ -57,7 +57,7 @@ public sealed class LeaderReachTests
         var follower = followers[0].Node;
         var arrived = new TaskCompletionSource();
         var answer = new TaskCompletionSource<ReadOnlyMemory<byte>>();
-        leader.Node.ForwardHandler = (_, _) =>
+        leader.Node.ForwardHandler = (_, _, _) =>
         {
             arrived.TrySetResult();
             return new(answer.Task);

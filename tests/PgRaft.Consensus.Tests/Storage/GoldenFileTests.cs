@@ -3,6 +3,7 @@
 // changed: a new format version adds files.
 using PgRaft.Consensus.Membership;
 using PgRaft.Consensus.Storage;
+using PgRaft.Consensus.Transport.Security;
 using Xunit;
 
 namespace PgRaft.Consensus.Tests.Storage;
@@ -62,6 +63,19 @@ public class GoldenFileTests
         var fresh = new SimulatedDisk();
         FoundingFile.Write(fresh, Directory, Members);
         AssertGolden("founding_v1", fresh.Content("/data/founding"));
+    }
+
+    [Fact]
+    public void The_member_key_file_keeps_its_format()
+    {
+        Put("/data/member_key", Golden("member_key_v1"));
+        var found = MemberKeyFile.Read(_disk, Directory)!;
+        Assert.True(found.IsRequired);
+        Assert.Equal(Enumerable.Range(1, 32).Select(i => (byte)i), found.Key);
+
+        var fresh = new SimulatedDisk();
+        found.Write(fresh, Directory);
+        AssertGolden("member_key_v1", fresh.Content("/data/member_key"));
     }
 
     [Fact]

@@ -31,8 +31,7 @@ internal sealed class LossyNode(IRaftNode inner) : IRaftNode
 
     public Task<PgraftException> Failure => inner.Failure;
 
-    public Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<ReadOnlyMemory<byte>>>?
-        ForwardHandler
+    public ForwardHandler? ForwardHandler
     { get => inner.ForwardHandler; set => inner.ForwardHandler = value; }
 
     /// <summary>Loses the next answer, once something was done after the leader gave it.</summary>

@@ -120,9 +120,7 @@ internal sealed class FakeNode : IRaftNode
 
     public bool IsStopped { get; private set; }
 
-    public Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<ReadOnlyMemory<byte>>>?
-        ForwardHandler
-    { get; set; }
+    public ForwardHandler? ForwardHandler { get; set; }
 
     public Task<PgraftException> Failure => _failure.Task;
 

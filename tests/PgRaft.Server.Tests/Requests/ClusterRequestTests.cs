@@ -309,7 +309,7 @@ public sealed class ClusterRequestTests : IAsyncLifetime
     {
         byte[] frame = TestClient.Frame((int)RequestCode.TransferLeadership, 1, 1000, 2);
         var answer = await Node.ForwardHandler!(
-            (byte[])[.. new byte[RequestId.EncodedBytes], .. frame],
+            2, (byte[])[.. new byte[RequestId.EncodedBytes], .. frame],
             TestContext.Current.CancellationToken);
         Assert.Equal(StatusCode.BadArgument, Answer.Parse(answer.Span[4..]).Status);
     }
@@ -337,7 +337,7 @@ public sealed class ClusterRequestTests : IAsyncLifetime
         };
         byte[] frame = TestClient.Frame((int)RequestCode.RemoveNode, 1, 1000, 2);
         var answer = await Node.ForwardHandler!(
-            (byte[])[.. new byte[RequestId.EncodedBytes], .. frame],
+            2, (byte[])[.. new byte[RequestId.EncodedBytes], .. frame],
             TestContext.Current.CancellationToken);
         Assert.Equal(StatusCode.Ok, Answer.Parse(answer.Span[4..]).Status);
         Assert.Equal(2, removed);

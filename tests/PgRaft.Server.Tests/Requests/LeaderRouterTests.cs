@@ -316,7 +316,7 @@ public sealed class LeaderRouterTests : IAsyncLifetime
         foreach (byte[] bytes in new[] { new byte[45], noId })
         {
             await Assert.ThrowsAsync<InvalidDataException>(
-                async () => await handler(bytes, token));
+                async () => await handler(2, bytes, token));
         }
     }
 
@@ -353,13 +353,13 @@ public sealed class LeaderRouterTests : IAsyncLifetime
 
     private ValueTask<ReadOnlyMemory<byte>> ForwardAsync(
         ReadOnlyMemory<byte> frame, CancellationToken token) =>
-        _leader.Node.ForwardHandler!(frame, token);
+        _leader.Node.ForwardHandler!(2, frame, token);
 
     private static async Task<Answer> ForwardedAsync(TestHost host, byte[] frame)
     {
         byte[] withoutId = [.. new byte[RequestId.EncodedBytes], .. frame];
         var answer = await host.Node.ForwardHandler!(
-            withoutId, TestContext.Current.CancellationToken);
+            2, withoutId, TestContext.Current.CancellationToken);
         return Answer.Parse(answer.Span[4..]);
     }
 

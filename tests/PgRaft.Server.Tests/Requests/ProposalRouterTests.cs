@@ -203,7 +203,8 @@ public sealed class ProposalRouterTests : IAsyncLifetime
         byte[] frame =
             [.. new byte[RequestId.EncodedBytes], .. TestClient.Frame(20, 1, 100, "k", "v", 0L)];
         var token = TestContext.Current.CancellationToken;
-        var answer = Answer.Parse((await _leader.Node.ForwardHandler!(frame, token)).Span[4..]);
+        var answer = Answer.Parse(
+            (await _leader.Node.ForwardHandler!(2, frame, token)).Span[4..]);
         Assert.Equal((StatusCode.NotLeader, "replaced"), (answer.Status, answer.Message));
     }
 
@@ -307,7 +308,7 @@ public sealed class ProposalRouterTests : IAsyncLifetime
         {
             _ids.Enqueue(ForwardedRequest.Read(frame).Id);
             await proceed.Task.WaitAsync(token);
-            return await _leader.Node.ForwardHandler!(frame, token);
+            return await _leader.Node.ForwardHandler!(2, frame, token);
         };
         using var other = _host.Connect();
         var both = new[] { PutAsync(), other.CallAsync(RequestCode.KvDelete, "k") };
@@ -438,6 +439,6 @@ public sealed class ProposalRouterTests : IAsyncLifetime
         ReadOnlyMemory<byte> frame, CancellationToken token)
     {
         _ids.Enqueue(ForwardedRequest.Read(frame).Id);
-        return _leader.Node.ForwardHandler!(frame, token);
+        return _leader.Node.ForwardHandler!(2, frame, token);
     }
 }

@@ -20,7 +20,6 @@
 // It says who may connect. Against an attacker that can alter the traffic, only TLS helps.
 // Threading: immutable. Failure: a peer that cannot prove it is refused, with a reason for the log.
 using System.Buffers.Binary;
-using System.Security.Cryptography;
 using System.Text;
 using PgRaft.Consensus.Storage;
 using PgRaft.Core;
@@ -39,7 +38,7 @@ internal sealed class ClusterSecret
     private const int MostFileBytes = 4 * MostBytes;
     private const int ChallengeBytes = 32;
     private const int MarkBytes = 8;
-    private const int ProofBytes = HMACSHA256.HashSizeInBytes;
+    private const int ProofBytes = Hmac.Bytes;
     private static readonly byte[] Magic = Encoding.ASCII.GetBytes("PGRAFTAU");
     private static readonly byte[] Caller = Encoding.ASCII.GetBytes("pgraft caller");
     private static readonly byte[] Called = Encoding.ASCII.GetBytes("pgraft called");
@@ -143,7 +142,7 @@ internal sealed class ClusterSecret
         }
 
         byte[] secret = IsMarked(first.AsSpan(Magic.Length)) ? _text : _bytes;
-        byte[] both = [.. first[Magic.Length..], .. RandomNumberGenerator.GetBytes(ChallengeBytes)];
+        byte[] both = [.. first[Magic.Length..], .. RandomNumber.Bytes(ChallengeBytes)];
         await stream.WriteAsync(
             (byte[])[.. both[ChallengeBytes..], .. ProofOf(secret, Called, ownId, both)], token)
             .ConfigureAwait(false);
@@ -171,7 +170,7 @@ internal sealed class ClusterSecret
 
     private static void NewMarkedChallenge(Span<byte> challenge)
     {
-        RandomNumberGenerator.Fill(challenge[..^MarkBytes]);
+        RandomNumber.Bytes(ChallengeBytes - MarkBytes).CopyTo(challenge);
         MarkOf(challenge).CopyTo(challenge[^MarkBytes..]);
     }
 
@@ -179,17 +178,16 @@ internal sealed class ClusterSecret
         challenge[^MarkBytes..].SequenceEqual(MarkOf(challenge));
 
     private static ReadOnlySpan<byte> MarkOf(ReadOnlySpan<byte> challenge) =>
-        HMACSHA256.HashData(Mark, challenge[..^MarkBytes]).AsSpan(0, MarkBytes);
+        Hmac.Of(Mark, challenge[..^MarkBytes]).AsSpan(0, MarkBytes);
 
     private static byte[] ProofOf(byte[] secret, byte[] word, int calledId, byte[] challenges)
     {
         byte[] called = new byte[sizeof(int)];
         BinaryPrimitives.WriteInt32LittleEndian(called, calledId);
-        return HMACSHA256.HashData(secret, (byte[])[.. word, .. called, .. challenges]);
+        return Hmac.Of(secret, [.. word, .. called, .. challenges]);
     }
 
     private static bool IsProof(
         byte[] secret, byte[] word, int calledId, byte[] challenges, ReadOnlySpan<byte> proof) =>
-        CryptographicOperations.FixedTimeEquals(
-            ProofOf(secret, word, calledId, challenges), proof);
+        Hmac.AreEqual(ProofOf(secret, word, calledId, challenges), proof);
 }

@@ -1,5 +1,6 @@
 // What lies between a connection and its first frame: TLS, then the proof of the cluster's secret,
-// each if it is switched on. Both ends must have the same switched on.
+// each if it is switched on. Both ends must have the same switched on. With neither, members prove
+// their key in the hello (MemberKey).
 //
 // Threading: any thread; Reload replaces the certificate for connections to come. Failure: see the
 // parts. A certificate that cannot be reloaded leaves the one before in use.
@@ -33,6 +34,12 @@ internal sealed partial class PeerSecurity : IDisposable
     public IReadOnlyList<CertificateView> Certificates =>
         _tls is { } tls ? [.. tls.Certificates, .. _seen.Values.OrderBy(c => c.NodeId)] : [];
 
+    /// <summary>What is proved in the hello; null = nothing.</summary>
+    public MemberKey? Key { get; private init; }
+
+    /// <summary>Peers are authenticated by the member key alone.</summary>
+    public static PeerSecurity Of(MemberKey key) => new(null, null, None._self) { Key = key };
+
     /// <summary>Reads the files that the settings name.</summary>
     /// <param name="secretFile">Null = no proof is demanded.</param>
     /// <param name="tls">Null = no TLS.</param>
@@ -45,12 +52,12 @@ internal sealed partial class PeerSecurity : IDisposable
             return None;
         }
 
-        if (!OpenSsl.IsThere)
+        if (tls is not null && !OpenSsl.IsThere)
         {
             throw new PgraftException(
                 StatusCode.WrongState, "OpenSSL's library is not installed",
-                $"pgraft.auth_enabled and pgraft.tls_enabled need one of {OpenSsl.Wanted}.",
-                "Install it, or switch both off on all members.");
+                $"pgraft.tls_enabled needs one of {OpenSsl.Wanted}.",
+                "Install it, or switch TLS off on all members.");
         }
 
         return new PeerSecurity(
