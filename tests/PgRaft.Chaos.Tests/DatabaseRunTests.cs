@@ -18,16 +18,34 @@ public sealed class DatabaseRunTests
     public async Task No_more_is_lost_than_the_mode_allows_and_every_server_comes_back(
         string mode, string seed, string faults)
     {
+        var (status, report) = await RunAsync(
+            "--seconds", "15", "--seed", seed, "--faults", faults, "--database", mode);
+
+        Assert.True(status == 0, report);
+        Assert.Matches("inserts acknowledged: [1-9]", report);
+        Assert.Matches("sums of the accounts read: [1-9]", report);
+        Assert.Matches("called itself read-write: [1-9]", report);
+        Assert.Contains("the archive restore all rows", report, StringComparison.Ordinal);
+    }
+
+    // With this seed the one fault hits the primary.
+    [Fact]
+    public async Task The_controls_show_a_stale_read_and_a_hole_in_the_archive()
+    {
+        var (status, report) = await RunAsync(
+            "--seconds", "1", "--seed", "1", "--faults", "worker-stays-frozen",
+            "--database", "sync", "--stale-reads", "--archive-hole",
+            "--output", Path.Combine(Harness.TestRun.Directory, "controls"));
+
+        Assert.True(status == 1, report);
+        Assert.Contains("a stale read: node 1", report, StringComparison.Ordinal);
+        Assert.Contains("the archive does not restore", report, StringComparison.Ordinal);
+    }
+
+    private static async Task<(int Status, string Report)> RunAsync(params string[] arguments)
+    {
         var lines = new List<string>();
-
-        int status = await DatabaseRun.RunAsync(
-            ChaosOptions.Parse(
-                ["--seconds", "30", "--seed", seed, "--faults", faults, "--database", mode]),
-            lines.Add);
-
-        Assert.True(status == 0, string.Join('\n', lines));
-        Assert.Contains(
-            lines, line => line.StartsWith("inserts acknowledged", StringComparison.Ordinal));
-        Assert.DoesNotContain("sums of the accounts read: 0", lines);
+        int status = await DatabaseRun.RunAsync(ChaosOptions.Parse(arguments), lines.Add);
+        return (status, string.Join('\n', lines));
     }
 }

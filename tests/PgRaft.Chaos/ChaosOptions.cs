@@ -13,7 +13,7 @@ internal sealed record ChaosOptions
     public const string Usage =
         "PgRaft.Chaos [--seconds N] [--seed N] [--nodes N] [--faults KIND,...] "
         + "[--database async|sync|strict] [--pauses N] [--secure] [--keep-history] "
-        + "[--stale-reads] [--blind-swaps] [--output DIRECTORY]";
+        + "[--stale-reads] [--blind-swaps] [--archive-hole] [--output DIRECTORY]";
 
     /// <summary>How long faults are injected, founding and final checks not counted.</summary>
     public int Seconds { get; init; } = 60;
@@ -28,12 +28,15 @@ internal sealed record ChaosOptions
     /// <summary>No kinds were named. A database has other ones than the key-value store.</summary>
     public bool HasAllFaults => ReferenceEquals(Faults, FaultCatalog.Kinds);
 
-    /// <summary>The negative control: reads ask the member's own state and are recorded as if
-    /// they had asked the cluster.</summary>
+    /// <summary>A negative control: reads ask the member's own state, or a database without its
+    /// permit, and are recorded as if they had asked the cluster.</summary>
     public bool StaleReads { get; init; }
 
-    /// <summary>The other one: swaps do not compare and are recorded as if they had.</summary>
+    /// <summary>Another one: swaps do not compare and are recorded as if they had.</summary>
     public bool BlindSwaps { get; init; }
+
+    /// <summary>And one for a database: its archive loses a segment before the restore.</summary>
+    public bool ArchiveHole { get; init; }
 
     /// <summary>The mode of a database that is kept available, and used by its own clients; null =
     /// the key-value store is used.</summary>
@@ -71,7 +74,8 @@ internal sealed record ChaosOptions
             string secure = Secure ? " --secure" : "";
             string stale = StaleReads ? " --stale-reads" : "";
             string blind = BlindSwaps ? " --blind-swaps" : "";
-            string all = $"{faults}{database}{secure}{stale}{blind}".Trim();
+            string hole = ArchiveHole ? " --archive-hole" : "";
+            string all = $"{faults}{database}{secure}{stale}{blind}{hole}".Trim();
             return all.Length == 0 ? "" : $" OPTIONS='{all}'";
         }
     }
@@ -107,6 +111,7 @@ internal sealed record ChaosOptions
             "--keep-history" => this with { KeepHistory = true },
             "--stale-reads" => this with { StaleReads = true },
             "--blind-swaps" => this with { BlindSwaps = true },
+            "--archive-hole" => this with { ArchiveHole = true },
             _ => null,
         };
     }

@@ -13,10 +13,11 @@ namespace PgRaft.Chaos.Database;
 /// <param name="network">Null = no partitions.</param>
 /// <param name="disks">By node; null = disks do not hang.</param>
 /// <param name="walDisks">By node; null = disks do not run full.</param>
+/// <param name="archive">Of all servers.</param>
 /// <param name="options">The kinds, and the seed of what happens and when.</param>
 internal sealed partial class DatabaseFaults(
     ManagedCluster cluster, NodeNetwork? network, IReadOnlyList<Preload?> disks,
-    IReadOnlyList<SmallDisk?> walDisks, ChaosOptions options)
+    IReadOnlyList<SmallDisk?> walDisks, WalArchive archive, ChaosOptions options)
 {
     private static readonly (string Name, Func<DatabaseFaults, TestServer, Task> Run)[] All =
     [
@@ -53,6 +54,11 @@ internal sealed partial class DatabaseFaults(
         ("flip-term", (f, s) => f.DamageAsync(s, FlippedTerm.Apply)),
         ("flip-snapshot", (f, s) => f.DamageAsync(s, FlippedSnapshot.Apply)),
         ("torn-log", (f, s) => f.TearLogAsync(s)),
+        ("old-snapshot", (f, s) => f.PutBackAsync(s)),
+        ("made-anew", (f, s) => f.MakeAnewAsync(s)),
+        ("restored-copy", (f, s) => f.StartCopyAsync(s)),
+        ("worker-stays-down", (f, s) => f.KeepWorkerDownAsync(s)),
+        ("worker-stays-frozen", (f, s) => f.FreezeAsync([s.WorkerPid], f.OutlastFailoverAsync)),
     ];
 
     // Of a failover, by what a standby that lives sees of it.
@@ -63,6 +69,7 @@ internal sealed partial class DatabaseFaults(
     private static readonly TimeSpan StartLimit = TimeSpan.FromSeconds(180);
     private const int ShortestMs = 200;
     private const int LongestMs = 9000;
+    private const int FailoverMs = 4000;
 
     // Of the room on a disk: one that has less is nearly full.
     private const int MostLeft = 100 << 20;
@@ -276,12 +283,43 @@ internal sealed partial class DatabaseFaults(
         return Task.CompletedTask;
     }
 
-    private async Task FreezeAsync(IEnumerable<int> pids)
+    // It cannot open its files. One that is killed takes all sessions along.
+    private async Task KeepWorkerDownAsync(TestServer server)
+    {
+        string signal = _random.Next(2) == 0 ? "-TERM" : "-KILL";
+        int worker = server.WorkerPid;
+        _hadNoEffect = worker == 0;
+        if (_hadNoEffect)
+        {
+            return;
+        }
+
+        var mode = File.GetUnixFileMode(server.DirectoryBeside);
+        File.SetUnixFileMode(server.DirectoryBeside, UnixFileMode.None);
+        await Command.TryRunAsync("kill", signal, worker.ToString(CultureInfo.InvariantCulture));
+        await OutlastFailoverAsync();
+        File.SetUnixFileMode(server.DirectoryBeside, mode);
+
+        // It would rest for up to a minute before its next start.
+        await server.ReloadAsync();
+        await Poll.UntilAsync(
+            $"the server of node {server.NodeId} runs", () => RunsAsync(server), StartLimit);
+    }
+
+    // Until there is no doubt that a permit has ended, and some server writes if one can.
+    private async Task OutlastFailoverAsync()
+    {
+        await Task.Delay(FailoverMs);
+        await AnotherWritesAsync();
+        await PauseAsync();
+    }
+
+    private async Task FreezeAsync(IEnumerable<int> pids, Func<Task>? meanwhile = null)
     {
         string[] all = [.. pids.Where(p => p > 0)
             .Select(p => p.ToString(CultureInfo.InvariantCulture))];
         await Command.TryRunAsync("kill", ["-STOP", .. all]);
-        await PauseAsync();
+        await (meanwhile ?? PauseAsync)();
         await Command.TryRunAsync("kill", ["-CONT", .. all]);
     }
 

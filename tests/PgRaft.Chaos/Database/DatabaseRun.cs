@@ -1,7 +1,8 @@
 // Chaos for a database that pgraft keeps available: clients insert, move money and read all the
 // time, and faults are injected one after another. After each stretch everything is healed; then
 // there must be a primary that takes writes, every member must follow it, and nothing that was
-// acknowledged may be missing on any, except what async may lose.
+// acknowledged may be missing on any, except what async may lose. At the end the archive must have
+// all of it, too.
 //
 // Threading: one run a process. Failure: what is wrong is printed, with the servers' logs below the
 // output directory; the first violation ends the run.
@@ -12,7 +13,8 @@ using PgRaft.Harness;
 namespace PgRaft.Chaos.Database;
 
 internal sealed class DatabaseRun(
-    ChaosOptions options, ManagedCluster cluster, DatabaseFaults faults, Action<string> show)
+    ChaosOptions options, ManagedCluster cluster, DatabaseFaults faults, WalArchive archive,
+    Action<string> show)
 {
     private const int FaultsInStretch = 6;
     private const int MostShown = 10;
@@ -22,6 +24,8 @@ internal sealed class DatabaseRun(
     private int _acknowledged;
     private int _lost;
     private int _reads;
+    private int _freshReads;
+    private bool _isHealed = true;
     private long _maxLagBytes;
     private IReadOnlyList<Loss> _losses = [];
     private TimeSpan _longestPause;
@@ -42,22 +46,30 @@ internal sealed class DatabaseRun(
             Enumerable.Range(0, options.Nodes).Select(_ => Preload.TryCreateAsync()));
         var walDisks = await Task.WhenAll(
             Enumerable.Range(0, options.Nodes).Select(_ => SmallDisk.TryMountAsync(WalDiskSize)));
+        await using var archive = await WalArchive.CreateAsync();
         await using var cluster = await ManagedCluster.StartAsync(
-            options.Nodes, server => UseDisk(server, disks[server.NodeId - 1]),
+            options.Nodes, server => Configure(server, disks[server.NodeId - 1], archive),
             placeOf: network is null ? null : id => network.PlaceOf(id - 1),
             walDiskOf: id => walDisks[id - 1]);
         await cluster.Servers[1].ExecuteAsync(
             $"SELECT pgraft_configure_failover('{options.Database}')");
         var run = new DatabaseRun(
             options, cluster,
-            new DatabaseFaults(cluster, network, disks, walDisks, options), show);
-        await run.AllStretchesAsync();
+            new DatabaseFaults(cluster, network, disks, walDisks, archive, options), archive,
+            show);
+        await run.RunAsync();
         return run.Report();
     }
 
     // Without syncs none can hang. Recycled WAL takes little of a disk that is to run full.
-    private static void UseDisk(TestServer server, Preload? disk)
+    private static void Configure(TestServer server, Preload? disk, WalArchive archive)
     {
+        if (server.NodeId == 1)
+        {
+            WalArchive.MakeSegmentsSmallAsync(server).GetAwaiter().GetResult();
+        }
+
+        archive.Serve(server);
         server.Settings["max_wal_size"] = "96MB";
         if (disk is not null)
         {
@@ -66,25 +78,21 @@ internal sealed class DatabaseRun(
         }
     }
 
-    private async Task AllStretchesAsync()
+    private async Task RunAsync()
     {
         var end = DateTime.UtcNow.AddSeconds(options.Seconds);
         await using var load = await InsertLoad.StartAsync(cluster, clients: 6);
         var first = await cluster.SettledAsync(HealLimit);
         await InsertLoad.HaveRowsOfAsync(cluster.Servers.Servers, first);
         _maxLagBytes = await first.ScalarAsync<long>("SELECT max_lag_bytes FROM pgraft.failover");
-        await using var readers = new AccountReaders(
-            cluster.Servers.Servers,
-            await first.ScalarAsync<long>("SELECT count(*) FROM accounts"));
-        for (int stretch = 1; DateTime.UtcNow < end && _violations.Count == 0; stretch++)
+        await using var restore = await RestoreCheck.BeginAsync(archive, first);
+        archive.BeginOutages(options.Seed);
+        await AllStretchesAsync(
+            load, await first.ScalarAsync<long>("SELECT count(*) FROM accounts"), end);
+        await load.StopAsync();
+        if (_isHealed)
         {
-            long began = System.Diagnostics.Stopwatch.GetTimestamp();
-            await InjectAndCheckAsync(load, stretch, end);
-            var pause = load.LongestPauseSince(began);
-            _longestPause = pause > _longestPause ? pause : _longestPause;
-            _acknowledged = load.Acknowledged;
-            _reads = readers.Reads;
-            _violations.AddRange(readers.Violations.Take(MostShown));
+            await CheckArchiveAsync(restore, load);
         }
 
         if (_violations.Count > 0)
@@ -93,7 +101,46 @@ internal sealed class DatabaseRun(
             string evidence = Path.Combine(
                 options.Output, $"{options.Database}-{options.Nodes}-{options.Seed}");
             cluster.SaveLogs(evidence);
+            restore.SaveEvidence(evidence);
             show($"evidence: {evidence}");
+        }
+    }
+
+    private async Task AllStretchesAsync(InsertLoad load, long accounts, DateTime end)
+    {
+        await using var readers = new AccountReaders(cluster.Servers.Servers, accounts);
+        await using var fresh = new FreshReaders(cluster.Servers.Servers, options.StaleReads);
+        int stretch = 1;
+        do
+        {
+            long began = System.Diagnostics.Stopwatch.GetTimestamp();
+            await InjectAndCheckAsync(load, stretch++, end);
+            var pause = load.LongestPauseSince(began);
+            _longestPause = pause > _longestPause ? pause : _longestPause;
+            _acknowledged = load.Acknowledged;
+            _reads = readers.Reads;
+            _violations.AddRange(readers.Violations.Take(MostShown));
+            _violations.AddRange(fresh.Judge(load.Inserts, mayLose: IsAsync).Take(MostShown));
+            _freshReads = fresh.Judged;
+        }
+        while (DateTime.UtcNow < end && _violations.Count == 0);
+    }
+
+    private async Task CheckArchiveAsync(RestoreCheck restore, InsertLoad load)
+    {
+        try
+        {
+            if (await restore.JudgeAsync(cluster, load, options.ArchiveHole) is { } violation)
+            {
+                _violations.Add(violation);
+                return;
+            }
+
+            show("the first backup and the archive restore all rows");
+        }
+        catch (TimeoutException e)
+        {
+            _violations.Add($"not well after everything was healed: {e.Message}");
         }
     }
 
@@ -101,7 +148,7 @@ internal sealed class DatabaseRun(
     {
         try
         {
-            for (int i = 0; i < FaultsInStretch && DateTime.UtcNow < end; i++)
+            for (int i = 0; i == 0 || (i < FaultsInStretch && DateTime.UtcNow < end); i++)
             {
                 await faults.InjectAsync(show);
             }
@@ -123,6 +170,7 @@ internal sealed class DatabaseRun(
         catch (Exception e) when (e is TimeoutException or InvalidOperationException
             or Npgsql.NpgsqlException)
         {
+            _isHealed = false;
             _violations.Add($"not well after everything was healed: {e.Message}");
         }
     }
@@ -180,6 +228,9 @@ internal sealed class DatabaseRun(
         }
 
         show($"sums of the accounts read: {_reads}");
+        show($"reads where a server called itself read-write: {_freshReads}");
+        show($"files in the archive: {archive.Names.Length}, {archive.Bytes >> 20} MB; refused as "
+            + $"different: {archive.Refusals.Length}");
         show($"faults: {faults.Counts}");
         show($"longest time without an acknowledged insert: {_longestPause.TotalSeconds:F2} s");
         show($"violations: {_violations.Count}");
