@@ -8,7 +8,7 @@
  * both have is exchanged in one step, because a start must find a data directory at
  * every moment, or the server stays down.
  *
- * Before pg_rewind the data changes places with a shell: as much as a postmaster
+ * Before pg_rewind the data changes places with a stub: as much as a postmaster
  * needs to read its settings and load pgraft.  A server without pgraft refuses to
  * start on it.
  *
@@ -17,7 +17,7 @@
  *
  * Threading: as programs.c.
  *
- * On failure: false, to be tried again; what was exchanged stays so.  A file system
+ * On failure: as files.c, to be tried again; what was exchanged stays so.  A file system
  * that cannot exchange, such as NFS, leaves a moment without the entry.
  */
 #ifndef _GNU_SOURCE
@@ -25,56 +25,59 @@
 #endif
 #include "rejoin/rejoin.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-#include "storage/fd.h"
+#include "access/xlog_internal.h"
 
 #define LIST "pgraft.exchange"
-#define MOST_ENTRIES 256
 
+/* Often a link or a disk in memory, and nothing in it outlives a start. */
+#define TEMPORARY_STATISTICS "pg_stat_tmp"
+
+/*
+ * Whether an entry of the data directory is PostgreSQL's data.  All others stay.
+ */
 bool
-pgraft_remove_tree(const char *path)
+pgraft_is_data_entry(const char *name)
 {
-	char	   *argv[] = {"/bin/rm", "-rf", "--", pstrdup(path), NULL};
-
-	return pgraft_run_program(argv);
-}
-
-/* Without settings, and the logs that PostgreSQL 9 kept in pg_log. */
-static bool
-is_data(const char *name)
-{
-	static const char *const others[] = {
-		"PG_VERSION", "base", "global", "backup_label", "tablespace_map", "backup_manifest"
+	static const char *const names[] = {
+		"PG_VERSION", "backup_label", "backup_manifest", "base", "global", "pg_commit_ts",
+		"pg_dynshmem", "pg_logical", "pg_multixact", "pg_notify", "pg_replslot", "pg_serial",
+		"pg_snapshots", "pg_stat", "pg_subtrans", "pg_tblspc", "pg_twophase", "pg_wal", "pg_xact",
+		"tablespace_map"
 	};
 
-	for (size_t i = 0; i < lengthof(others); i++)
-		if (strcmp(name, others[i]) == 0)
+	for (size_t i = 0; i < lengthof(names); i++)
+		if (strcmp(name, names[i]) == 0)
 			return true;
-	return strncmp(name, "pg_", 3) == 0 && strchr(name, '.') == NULL && strcmp(name, "pg_log") != 0;
+	return false;
 }
 
-/* Complete, or not there. */
+/* Not by d_ino, which differs from st_ino on some file systems. */
 static bool
 list_entries(void)
 {
-	FILE	   *list = fopen(LIST ".new", "w");
-	DIR		   *dir = opendir(PGRAFT_COPY);
-	struct dirent *entry;
-	bool		is_written;
+	StringInfo	list = makeStringInfo();
+	List	   *names;
+	ListCell   *cell;
 
-	if (list == NULL || dir == NULL)
+	if (!pgraft_list_directory(PGRAFT_COPY, &names))
 		return false;
-	while ((entry = readdir(dir)) != NULL)
-		if (is_data(entry->d_name))
-			fprintf(list, "%llu %s\n", (unsigned long long) entry->d_ino, entry->d_name);
-	closedir(dir);
-	is_written = fflush(list) == 0 && pg_fsync(fileno(list)) == 0;
-	return fclose(list) == 0 && is_written && durable_rename(LIST ".new", LIST, LOG) == 0;
+	foreach(cell, names)
+	{
+		char	   *name = lfirst(cell);
+		char	   *path = psprintf(PGRAFT_COPY "/%s", name);
+		struct stat st;
+
+		if (!pgraft_is_data_entry(name))
+			continue;
+		if (lstat(path, &st) != 0)
+			return pgraft_file_failed("stat", path);
+		appendStringInfo(list, "%llu %s\n", (unsigned long long) st.st_ino, name);
+	}
+	return pgraft_write_text(LIST, list->data);
 }
 
 /*
@@ -83,8 +86,15 @@ list_entries(void)
 bool
 pgraft_seal_copy(void)
 {
-	sync();
-	return list_entries();
+	List	   *places;
+	ListCell   *cell;
+
+	if (!pgraft_list_places(PGRAFT_COPY, &places))
+		return false;
+	foreach(cell, places)
+		if (!pgraft_sync_file_system(((PgraftPlace *) lfirst(cell))->path))
+			return false;
+	return pgraft_sync_file_system(PGRAFT_COPY) && list_entries();
 }
 
 /* Puts one entry in its place, unless it is there; the old one goes into OLD. */
@@ -94,37 +104,37 @@ exchange(unsigned long long inode, const char *name)
 	char	   *copied = psprintf(PGRAFT_COPY "/%s", name);
 	char	   *old = psprintf(PGRAFT_OLD "/%s", name);
 	struct stat present;
-	bool		has_present = lstat(name, &present) == 0;
 
-	if (!has_present)
-		return rename(copied, name) == 0;
-	if ((unsigned long long) present.st_ino != inode &&
-		renameat2(AT_FDCWD, copied, AT_FDCWD, name, RENAME_EXCHANGE) != 0 &&
-		(rename(name, old) != 0 || rename(copied, name) != 0))
-		return false;
-	return rename(copied, old) == 0 || errno == ENOENT;
+	if (lstat(name, &present) != 0)
+		return errno == ENOENT ? pgraft_rename(copied, name) : pgraft_file_failed("stat", name);
+
+	/* Release 1.1 listed more than the data. */
+	if (!pgraft_exists(copied) || !pgraft_is_data_entry(name))
+		return true;
+	if ((unsigned long long) present.st_ino == inode ||
+		renameat2(AT_FDCWD, copied, AT_FDCWD, name, RENAME_EXCHANGE) == 0)
+		return pgraft_rename(copied, old);
+	return pgraft_rename(name, old) && pgraft_rename(copied, name);
 }
 
 /* What only the old data had. */
 static bool
-move_rest(char *const names[], int count)
+move_rest(const char *list)
 {
-	DIR		   *dir = opendir(".");
-	struct dirent *entry;
-	bool		is_moved = dir != NULL;
+	List	   *names;
+	ListCell   *cell;
 
-	while (is_moved && (entry = readdir(dir)) != NULL)
+	if (!pgraft_list_directory(".", &names))
+		return false;
+	foreach(cell, names)
 	{
-		bool		is_new = !is_data(entry->d_name);
+		const char *name = lfirst(cell);
 
-		for (int i = 0; i < count && !is_new; i++)
-			is_new = strcmp(names[i], entry->d_name) == 0;
-		if (!is_new)
-			is_moved = rename(entry->d_name, psprintf(PGRAFT_OLD "/%s", entry->d_name)) == 0;
+		if (pgraft_is_data_entry(name) && strstr(list, psprintf(" %s\n", name)) == NULL &&
+			!pgraft_rename(name, psprintf(PGRAFT_OLD "/%s", name)))
+			return false;
 	}
-	if (dir != NULL)
-		closedir(dir);
-	return is_moved;
+	return true;
 }
 
 /*
@@ -134,92 +144,63 @@ move_rest(char *const names[], int count)
 bool
 pgraft_exchange(void)
 {
-	FILE	   *list = fopen(LIST, "r");
+	char	   *list = pgraft_read_text(LIST);
 	char		name[MAXPGPATH];
-	char	   *names[MOST_ENTRIES];
 	unsigned long long inode;
-	int			count = 0;
-	bool		is_done = list != NULL && (mkdir(PGRAFT_OLD, 0700) == 0 || errno == EEXIST);
+	int			length;
 
-	while (is_done && count < MOST_ENTRIES && fscanf(list, "%llu %1023[^\n]", &inode, name) == 2)
-	{
-		names[count++] = pstrdup(name);
-		is_done = exchange(inode, name);
-	}
-	if (list == NULL && errno == ENOENT)
-		return true;			/* all is done */
-	if (list != NULL)
-		fclose(list);
-	if (is_done && move_rest(names, count))
-		return true;
-	ereport(LOG, (errmsg("pgraft: could not replace the contents of the data directory: %m")));
-	return false;
+	if (list == NULL)
+		return errno == ENOENT; /* all is done */
+	if (!pgraft_make_directory(PGRAFT_OLD))
+		return false;
+	for (char *line = list; sscanf(line, "%llu %1023[^\n]%n", &inode, name, &length) == 2; line += length)
+		if (!exchange(inode, name))
+			return false;
+	return move_rest(list) && pgraft_make_directory(TEMPORARY_STATISTICS) && pgraft_sync_file_system(".");
 }
 
 /*
- * The first entry that cannot be moved, because it is another file system; NULL = none.
+ * Removes all but the data that is in place: the old after an exchange, or an unfinished
+ * copy.  The links go last, because they show where the rest is.
  */
-const char *
-pgraft_find_mount(void)
+bool
+pgraft_remove_leftovers(void)
 {
-	DIR		   *dir = opendir(".");
-	struct dirent *entry;
-	struct stat own;
-	struct stat st;
-	const char *found = NULL;
-
-	while (dir != NULL && found == NULL && stat(".", &own) == 0 && (entry = readdir(dir)) != NULL)
-		if (is_data(entry->d_name) && lstat(entry->d_name, &st) == 0 && st.st_dev != own.st_dev)
-			found = pstrdup(entry->d_name);
-	if (dir != NULL)
-		closedir(dir);
-	return found;
+	return pgraft_remove_tree(LIST) &&
+		pgraft_empty_places(PGRAFT_OLD) && pgraft_remove_tree(PGRAFT_OLD) &&
+		pgraft_remove_tree(PGRAFT_COPY) && pgraft_remove_tree(PGRAFT_ASIDE);
 }
 
 /*
- * Makes the shell, with the links of which a later copy reads where its parts go.
+ * Makes the stub, with the links of which a later copy reads where its parts go.
  */
 bool
 pgraft_create_stub_data_dir(void)
 {
-	char	   *argv[] = {
-		"/bin/sh", "-ec",
-		"mkdir -m 700 " PGRAFT_COPY " " PGRAFT_COPY "/global;"
-		"cp -a PG_VERSION pg_tblspc " PGRAFT_COPY ";"
-		"cp -a global/pg_control " PGRAFT_COPY "/global;"
-		"if [ -L pg_wal ]; then cp -a pg_wal " PGRAFT_COPY "; fi",
-		NULL
-	};
+	List	   *places;
+	ListCell   *cell;
 
-	(void) unlink(pgraft_in_data_dir(PGRAFT_USED));
-	return pgraft_remove_tree(PGRAFT_COPY) && pgraft_remove_tree(PGRAFT_OLD) &&
-		pgraft_run_program(argv) && pgraft_seal_copy();
+	if (!pgraft_remove_tree(PGRAFT_COPY) || !pgraft_remove_tree(PGRAFT_OLD) ||
+		!pgraft_list_places(".", &places) || !pgraft_make_directory(PGRAFT_COPY) ||
+		!pgraft_make_directory(PGRAFT_COPY "/global") || !pgraft_make_directory(PGRAFT_COPY "/pg_tblspc") ||
+		!pgraft_copy_small_file("PG_VERSION", PGRAFT_COPY "/PG_VERSION") ||
+		!pgraft_copy_small_file(XLOG_CONTROL_FILE, PGRAFT_COPY "/" XLOG_CONTROL_FILE))
+		return false;
+	foreach(cell, places)
+	{
+		const PgraftPlace *place = lfirst(cell);
+
+		if (!pgraft_set_link(psprintf(PGRAFT_COPY "/%s", place->link), place->target))
+			return false;
+	}
+	return pgraft_seal_copy();
 }
 
 /*
- * Whether the data directory has a shell only.
+ * Whether the data directory has a stub only.
  */
 bool
 pgraft_is_stub_data_dir(void)
 {
-	return access("pg_xact", F_OK) != 0;
-}
-
-/*
- * To be called when nothing is left to be put in place.
- */
-bool
-pgraft_forget_exchange(void)
-{
-	return unlink(LIST) == 0 || errno == ENOENT;
-}
-
-/*
- * What was set aside is the copy now.
- */
-bool
-pgraft_take_back(void)
-{
-	return pgraft_remove_tree(PGRAFT_COPY) && rename(PGRAFT_OLD, PGRAFT_COPY) == 0 &&
-		pgraft_seal_copy();
+	return !pgraft_exists("pg_xact");
 }

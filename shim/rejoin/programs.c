@@ -6,109 +6,183 @@
  * which pg_ctl would start a second server.  It is put back at once, and rejoin.lock
  * keeps a second one from the data in the meantime.
  *
- * Threading: the postmaster, while it makes this server a standby.
+ * Threading: the postmaster, with signals blocked, so that a request to stop is seen as
+ * pending.  That ends the program and then the postmaster.
  *
  * On failure: false; the program's output is in the server's log.
  */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE				/* memfd_create */
+#endif
 #include "rejoin/rejoin.h"
 
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define LOCK "rejoin.lock"
-#define LOCK_FILE_US 1000L
+#include "common/file_perm.h"
 
-/* What postmaster.pid should contain. */
-static char lock_file[8192];
-static ssize_t lock_file_bytes = 0;
+#define LOCK "rejoin.lock"
+#define LOCK_FILE "postmaster.pid"
+#define PROGRAM_POLL_US 1000L
+#define PAUSE_POLLS_A_SECOND 20
+#define NOT_EXECUTED 127
+
+/* What postmaster.pid should contain; NULL while nothing removes it. */
+static char *lock_file = NULL;
 
 /*
- * To be called before the first program.
+ * To be called before the first program that touches the data.
  */
 void
 pgraft_lock_out_others(void)
 {
-	int			lock = open(pgraft_in_data_dir(LOCK), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	int			fd = open("postmaster.pid", O_RDONLY | O_CLOEXEC);
+	char	   *path = pgraft_in_data_dir(LOCK);
+	int			lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, pg_file_create_mode);
 
-	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0)
+	if (lock < 0)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("pgraft: could not open file \"%s\": %m", path)));
+	if (flock(lock, LOCK_EX | LOCK_NB) != 0)
 		ereport(FATAL, (errmsg("pgraft: another postmaster is making this server a standby")));
-	lock_file_bytes = fd < 0 ? -1 : read(fd, lock_file, sizeof(lock_file));
-	if (lock_file_bytes <= 0)
+	lock_file = pgraft_read_text(LOCK_FILE);
+	if (lock_file == NULL)
 		ereport(FATAL, (errmsg("pgraft: could not read postmaster.pid: %m")));
-	close(fd);
 }
 
 /* Without fsync(), which could take long: this is urgent. */
 static void
 keep_lock_file(void)
 {
-	int			fd = open("postmaster.pid", O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	int			fd = lock_file == NULL ? -1 :
+		open(LOCK_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, pg_file_create_mode);
 
 	if (fd < 0)
 		return;
-	if (write(fd, lock_file, lock_file_bytes) != lock_file_bytes)
-		ereport(LOG, (errmsg("pgraft: could not write postmaster.pid: %m")));
+	if (write(fd, lock_file, strlen(lock_file)) != (ssize_t) strlen(lock_file))
+		(void) pgraft_file_failed("write file", LOCK_FILE);
 	close(fd);
+}
+
+static bool
+is_stop_pending(bool only_immediate)
+{
+	sigset_t	pending;
+
+	(void) sigpending(&pending);
+	return sigismember(&pending, SIGQUIT) ||
+		(!only_immediate && (sigismember(&pending, SIGTERM) || sigismember(&pending, SIGINT)));
+}
+
+void
+pgraft_exit_if_stopped(void)
+{
+	if (!is_stop_pending(false))
+		return;
+	ereport(LOG,
+			(errmsg("pgraft: stopped while converting this server to a standby"),
+			 errhint("The next start continues the conversion.")));
+	proc_exit(0);
+}
+
+void
+pgraft_pause(int seconds)
+{
+	for (int i = 0; i < seconds * PAUSE_POLLS_A_SECOND; i++)
+	{
+		pgraft_exit_if_stopped();
+		pg_usleep(1000000L / PAUSE_POLLS_A_SECOND);
+	}
+}
+
+/* A file that only the program has, and that ends with it. */
+static bool
+offer_service(const char *text)
+{
+	int			fd = memfd_create("pgraft service", 0);
+
+	return fd >= 0 && write(fd, text, strlen(text)) == (ssize_t) strlen(text) &&
+		setenv("PGSERVICEFILE", psprintf("/proc/self/fd/%d", fd), 1) == 0;
 }
 
 /*
  * The postmaster blocks and ignores signals that a program needs.  And if the
  * postmaster is killed, the program must not go on changing a data directory that
- * another postmaster may open.
+ * another postmaster may open.  pg_basebackup forks, so it gets a process group.
  */
 PGRAFT_NORETURN static void
-become_program(char *const argv[], pid_t parent)
+become_program(const PgraftProgram *program, int output, pid_t parent)
 {
+	char	  **argv = palloc0((list_length(program->arguments) + 2) * sizeof(char *));
 	sigset_t	none;
+	ListCell   *cell;
 
+	argv[0] = psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path,
+					   program->name);
+	foreach(cell, program->arguments)
+		argv[foreach_current_index(cell) + 1] = lfirst(cell);
+	foreach(cell, program->environment)
+		(void) putenv(lfirst(cell));
+	(void) setsid();
 	for (int signo = 1; signo < NSIG; signo++)
 		(void) signal(signo, SIG_DFL);
 	sigemptyset(&none);
 	(void) sigprocmask(SIG_SETMASK, &none, NULL);
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
-	if (getppid() == parent && freopen("/dev/null", "r", stdin) != NULL)
+	if (getppid() == parent && freopen("/dev/null", "r", stdin) != NULL &&
+		(output < 0 || dup2(output, STDOUT_FILENO) >= 0) &&
+		(program->service == NULL || offer_service(program->service)))
 		execv(argv[0], argv);
-	_exit(127);
+	(void) pgraft_file_failed("execute", argv[0]);
+	_exit(NOT_EXECUTED);
 }
 
-/*
- * Runs a program and waits for it.  A single-user server replaces postmaster.pid by
- * its own, so the file is put back afterwards only.
- */
-bool
-pgraft_run_program(char *const argv[])
+/* A single-user server replaces postmaster.pid by its own, so that is put back afterwards only. */
+static bool
+wait_for_program(const PgraftProgram *program, pid_t child)
 {
+	bool		has_lock_file = strcmp(program->name, "postgres") == 0;
 	int			status = 0;
-	pid_t		parent = getpid();
-	pid_t		child = fork();
+	pid_t		ended;
 
-	if (child == 0)
-		become_program(argv, parent);
-	if (child < 0)
-		return false;
-	while (waitpid(child, &status, WNOHANG) == 0)
+	while ((ended = waitpid(child, &status, WNOHANG)) == 0)
 	{
-		pg_usleep(LOCK_FILE_US);
-		if (argv[0] != my_exec_path)
+		if (is_stop_pending(program->must_finish))
+			(void) kill(-child, SIGKILL);
+		pg_usleep(PROGRAM_POLL_US);
+		if (!has_lock_file)
 			keep_lock_file();
 	}
 	keep_lock_file();
-	return WIFEXITED(status) && WEXITSTATUS(status) == 0;
+	if (ended == child && status == 0)
+		return true;
+	(void) kill(-child, SIGKILL);
+	pgraft_exit_if_stopped();
+	ereport(LOG, (errmsg("pgraft: %s failed: %s", program->name, wait_result_to_str(status))));
+	return false;
 }
 
 /*
- * A program of the same PostgreSQL.
+ * Runs a program and waits for it.
  */
-char *
-pgraft_program(const char *name)
+bool
+pgraft_run_program(const PgraftProgram *program)
 {
-	char	   *path = pstrdup(my_exec_path);
+	int			output = program->output == NULL ? -1 : memfd_create("pgraft output", MFD_CLOEXEC);
+	pid_t		parent = getpid();
+	pid_t		child = program->output != NULL && output < 0 ? -1 : fork();
+	bool		is_done;
 
-	*strrchr(path, '/') = '\0';
-	return psprintf("%s/%s", path, name);
+	if (child == 0)
+		become_program(program, output, parent);
+	is_done = child < 0 ? pgraft_file_failed("start", program->name) : wait_for_program(program, child);
+	if (output >= 0)
+	{
+		is_done = is_done && lseek(output, 0, SEEK_SET) == 0 && pgraft_read_rest(output, program->output);
+		close(output);
+	}
+	return is_done;
 }

@@ -13,12 +13,11 @@
 #include "rejoin/rejoin.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "access/xlog_internal.h"
-#include "catalog/pg_control.h"
-#include "common/controldata_utils.h"
-#include "storage/fd.h"
+#include "common/file_perm.h"
 
 #define KEEP_ALL_MB "1000000000"
 
@@ -28,49 +27,38 @@
 /*
  * pg_rewind wants a data directory that was shut down in order.  After the end of
  * all children it was not, so a single-user server, which refuses to be a standby,
- * finishes recovery.
+ * finishes recovery.  It writes its settings to the control file, wal_log_hints among them.
  */
 static bool
 finish_recovery(void)
 {
-	bool		is_crc_right;
-	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
-	char	   *argv[] = {
-		my_exec_path, "--single", "-D", DataDir,
-		"-c", psprintf("config_file=%s", ConfigFileName),
-		"-c", "recovery_init_sync_method=syncfs",
-		"-c", "wal_keep_size=" KEEP_ALL_MB,	/* pg_rewind reads it */
-		"template1", NULL
-	};
+	ControlFileData *control = pgraft_read_control(".");
+	PgraftProgram server = {.name = "postgres"};
 
-	if (control->state == DB_SHUTDOWNED || control->state == DB_SHUTDOWNED_IN_RECOVERY)
+	if (control != NULL && (control->state == DB_SHUTDOWNED || control->state == DB_SHUTDOWNED_IN_RECOVERY))
 		return true;
-	if (unlink("standby.signal") != 0 && errno != ENOENT)
-		return false;
-	return pgraft_run_program(argv);
+	server.arguments = list_concat(list_make3("--single", "-D", DataDir), pgraft_command_line_settings());
+	server.arguments = list_concat(server.arguments,
+								   list_make5(psprintf("--config_file=%s", ConfigFileName),
+											  psprintf("--data_directory=%s", DataDir),
+											  "--recovery_init_sync_method=syncfs",
+											  "--wal_keep_size=" KEEP_ALL_MB,	/* pg_rewind reads it */
+											  "template1"));
+	return pgraft_remove_tree("standby.signal") && pgraft_run_program(&server);
 }
 
+/* One that is cut short costs a whole copy, so a request to stop waits for it. */
 static bool
-is_there(const char *source)
+run_pg_rewind(const PgraftSource *source, const char *target, bool is_dry_run)
 {
-	char	   *argv[] = {
-		pgraft_program("psql"), "--no-psqlrc", "--quiet", "--dbname",
-		psprintf("%s dbname=postgres", source), "--command", "SELECT", "--output", "/dev/null", NULL
-	};
+	PgraftProgram rewind = {.name = "pg_rewind", .must_finish = !is_dry_run};
 
-	return pgraft_run_program(argv);
-}
-
-static bool
-run_pg_rewind(const char *source, char *target, char *option)
-{
-	char	   *argv[] = {
-		pgraft_program("pg_rewind"), "--target-pgdata", target,
-		"--source-server", psprintf("%s dbname=postgres", source),
-		"--no-ensure-shutdown", "--no-sync", option, NULL
-	};
-
-	return pgraft_run_program(argv);
+	rewind.arguments = list_make4(psprintf("--target-pgdata=%s", target),
+								  psprintf("--source-server=%s dbname=postgres", source->conninfo),
+								  "--no-ensure-shutdown", "--no-sync");
+	if (is_dry_run)
+		rewind.arguments = lappend(rewind.arguments, "--dry-run");
+	return pgraft_run_on_source(source, &rewind);
 }
 
 /*
@@ -78,18 +66,16 @@ run_pg_rewind(const char *source, char *target, char *option)
  * again: the WAL back to the last common checkpoint is gone, as a rule.
  */
 PgraftStage
-pgraft_prepare_rewind(const char *source)
+pgraft_prepare_rewind(const PgraftSource *source)
 {
 	static int	failed_recoveries = 0;
-	bool		was_there;
+	List	   *fields;
 
 	if (!finish_recovery())
-		return ++failed_recoveries >= MOST_RECOVERIES && is_there(source) ?
-			PGRAFT_STAGE_CLONE : PGRAFT_STAGE_DRY_RUN;
-	was_there = is_there(source);
-	if (run_pg_rewind(source, DataDir, "--dry-run"))
+		return ++failed_recoveries >= MOST_RECOVERIES ? PGRAFT_STAGE_CLONE : PGRAFT_STAGE_DRY_RUN;
+	if (run_pg_rewind(source, DataDir, true))
 		return pgraft_create_stub_data_dir() ? PGRAFT_STAGE_REWIND : PGRAFT_STAGE_DRY_RUN;
-	return was_there && is_there(source) ? PGRAFT_STAGE_CLONE : PGRAFT_STAGE_DRY_RUN;
+	return pgraft_query_source(source, "SELECT 1", &fields) ? PGRAFT_STAGE_CLONE : PGRAFT_STAGE_DRY_RUN;
 }
 
 /*
@@ -101,21 +87,22 @@ static bool
 remove_own_timelines(const char *target, TimeLineID newest)
 {
 	char	   *wal = psprintf("%s/pg_wal", target);
-	DIR		   *dir = AllocateDir(wal);
-	struct dirent *entry;
-	bool		is_done = true;
+	List	   *names;
+	ListCell   *cell;
 
-	while (is_done && (entry = ReadDirExtended(dir, wal, LOG)) != NULL)
+	if (!pgraft_list_directory(wal, &names))
+		return false;
+	foreach(cell, names)
 	{
+		const char *name = lfirst(cell);
 		TimeLineID	timeline;
 
-		if ((IsXLogFileName(entry->d_name) || IsPartialXLogFileName(entry->d_name) ||
-			 IsTLHistoryFileName(entry->d_name)) &&
-			sscanf(entry->d_name, "%8X", &timeline) == 1 && timeline > newest)
-			is_done = unlink(psprintf("%s/%s", wal, entry->d_name)) == 0;
+		if ((IsXLogFileName(name) || IsPartialXLogFileName(name) || IsTLHistoryFileName(name)) &&
+			sscanf(name, "%8X", &timeline) == 1 && timeline > newest &&
+			!pgraft_remove_tree(psprintf("%s/%s", wal, name)))
+			return false;
 	}
-	FreeDir(dir);
-	return is_done;
+	return true;
 }
 
 static char *
@@ -135,10 +122,10 @@ zero_from(const char *path, off_t offset, off_t size)
 	ssize_t		written = 1;
 
 	if (fd < 0)
-		return false;
+		return pgraft_file_failed("open file", path);
 	for (; offset < size && written > 0; offset += written)
 		written = pwrite(fd, zeros, Min((off_t) sizeof(zeros), size - offset), offset);
-	return close(fd) == 0 && written > 0;
+	return (close(fd) == 0 && written > 0) || pgraft_file_failed("write file", path);
 }
 
 /*
@@ -155,63 +142,51 @@ cut_at_fork(const char *target, const ControlFileData *control, TimeLineID timel
 	char	   *own = segment_path(target, timeline, fork_lsn, size);
 
 	if (access(own, F_OK) != 0)
-		return errno == ENOENT;
+		return errno == ENOENT || pgraft_file_failed("access file", own);
 	for (TimeLineID later = next; later <= control->minRecoveryPointTLI; later++)
 		if (access(segment_path(target, later, fork_lsn, size), F_OK) == 0)
 			return true;
 	return zero_from(own, fork_lsn % size, size) &&
-		rename(own, segment_path(target, next, fork_lsn, size)) == 0;
-}
-
-/* Each line of the primary's history file has a timeline, and where it ends. */
-static bool
-cut_at_forks(const char *target, const ControlFileData *control)
-{
-	TimeLineID	newest = control->minRecoveryPointTLI;
-	TimeLineID	ended = 0;
-	XLogRecPtr	fork_lsn = InvalidXLogRecPtr;
-	char		line[MAXPGPATH];
-	bool		is_done = true;
-	FILE	   *history;
-
-	if (newest == 1)
-		return true;
-	history = AllocateFile(psprintf("%s/pg_wal/%08X.history", target, newest), "r");
-	if (history == NULL)
-		return false;
-	while (is_done && fgets(line, sizeof(line), history) != NULL)
-	{
-		TimeLineID	timeline;
-		uint32		high;
-		uint32		low;
-
-		if (sscanf(line, "%u\t%X/%X", &timeline, &high, &low) != 3)
-			continue;
-		is_done = ended == 0 || cut_at_fork(target, control, ended, fork_lsn, timeline);
-		ended = timeline;
-		fork_lsn = ((uint64) high << 32) | low;
-	}
-	FreeFile(history);
-	return is_done && ended != 0 && cut_at_fork(target, control, ended, fork_lsn, newest);
+		pgraft_rename(own, segment_path(target, next, fork_lsn, size));
 }
 
 /* Nothing that has diverged may be replayed. */
 static bool
 remove_diverged_wal(const char *target)
 {
-	bool		is_crc_right;
-	ControlFileData *control = get_controlfile(target, &is_crc_right);
+	ControlFileData *control = pgraft_read_control(target);
+	TimeLineID	newest = control == NULL ? 0 : control->minRecoveryPointTLI;
+	List	   *history = pgraft_read_history(target, newest);
+	ListCell   *cell;
 
-	return is_crc_right && control->minRecoveryPointTLI != 0 &&
-		remove_own_timelines(target, control->minRecoveryPointTLI) && cut_at_forks(target, control);
+	/* pg_rewind has done nothing if it took the two timelines for the same. */
+	if (newest == 0 || !remove_own_timelines(target, newest))
+		return false;
+	foreach(cell, history)
+	{
+		const PgraftFork *fork = lfirst(cell);
+		const ListCell *next = lnext(history, cell);
+
+		if (!cut_at_fork(target, control, fork->ended, fork->lsn,
+						 next == NULL ? newest : ((PgraftFork *) lfirst(next))->ended))
+			return false;
+	}
+	return true;
 }
 
 /*
- * With the data set aside.
+ * With the data set aside, which is the copy afterwards.  pg_rewind takes the permissions
+ * of new files from that directory, which release 1.1 closed to the group.
  */
-PgraftStage
-pgraft_rewind(const char *source)
+bool
+pgraft_rewind(const PgraftSource *source)
 {
-	return run_pg_rewind(source, PGRAFT_OLD, NULL) && remove_diverged_wal(PGRAFT_OLD) &&
-		pgraft_take_back() ? PGRAFT_STAGE_PLACE : PGRAFT_STAGE_CLONE;
+	List	   *places;
+
+	if (chmod(PGRAFT_OLD, pg_dir_create_mode) != 0)
+		return pgraft_file_failed("change the permissions of", PGRAFT_OLD);
+	return pgraft_list_places(".", &places) && pgraft_isolate_places(PGRAFT_OLD, places) &&
+		run_pg_rewind(source, PGRAFT_OLD, false) && pgraft_check_new_data(PGRAFT_OLD, &source->identity) &&
+		remove_diverged_wal(PGRAFT_OLD) && pgraft_restore_places(PGRAFT_OLD, places) &&
+		pgraft_remove_tree(PGRAFT_COPY) && pgraft_rename(PGRAFT_OLD, PGRAFT_COPY) && pgraft_seal_copy();
 }

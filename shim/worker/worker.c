@@ -320,6 +320,7 @@ serve(void)
 		if (ConfigReloadPending)
 			reload();
 		follow_core();
+		pgraft_keep_wal_mark();
 		wait_for_event(-1);
 	}
 }
@@ -405,7 +406,7 @@ carry_out_orders(void)
 
 		pgraft_execute_order(&order, &seen);
 		is_last = order.code == PGRAFT_ORDER_JOIN && !is_leaving && has_role(&order) &&
-			pgraft_prepare_standby(&order, &seen);
+			pgraft_may_rejoin(&order, &seen) && pgraft_prepare_standby(&order, &seen);
 		is_leaving = is_leaving || is_last;
 		seen.is_ending = ShutdownRequestPending || is_leaving;
 

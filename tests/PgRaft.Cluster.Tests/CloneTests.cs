@@ -2,6 +2,7 @@
 // their parts lie; and what is not the cluster's is left alone.
 using System.Globalization;
 using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
@@ -16,28 +17,38 @@ public sealed class CloneTests : ServerTest
         var cluster = await ScatteredAsync();
         var standby = cluster.Servers[2];
         await MakeStrangeAsync(standby);
+        await ScatteredData.AddOthersFilesAsync(standby);
 
         await standby.StartAsync();
 
         await CheckCopiedAsync(cluster, standby);
+        await ScatteredData.CheckOthersFilesAsync(standby);
     }
 
-    // Wherever it is cut short, the next start goes on.
+    // It is stopped and killed while it copies, and killed with half of the copy in place.
     [Fact]
     public async Task A_copy_that_was_cut_short_is_completed()
     {
         var cluster = await ScatteredAsync();
         var standby = cluster.Servers[2];
         await MakeStrangeAsync(standby);
-        for (int tries = 1; tries <= 8; tries++)
+        await ForbidWritingAsync(standby, "pg_serial");
+        await using (await HeldCopies.OnAsync(cluster.Servers[1]))
         {
             var starting = standby.TryStartAsync();
-            await Task.WhenAny(
-                starting, Task.Delay(tries * 100, TestContext.Current.CancellationToken));
-            ServerProcesses.KillBelow(Path.GetDirectoryName(standby.DataDirectory)!);
+            int copy = await HeldCopies.ProgramOfAsync(standby);
+            await ScatteredData.CheckSecretsAreHiddenAsync(standby, copy);
+            await Command.RunPostgresAsync("pg_ctl", "stop", "-D", standby.DataDirectory);
             await starting;
+            Assert.True(ServerProcesses.HasEnded(copy));
+
+            await KillWhenAsync(standby, () => HeldCopies.ProgramOfAsync(standby));
         }
 
+        await KillWhenAsync(
+            standby, () => standby.WaitForLogAsync("could not rename .pg_serial.*denied"));
+        Assert.StartsWith("place ", await TaskOfAsync(standby), StringComparison.Ordinal);
+        await Command.RunAsync("chmod", "u+w", Path.Combine(standby.DataDirectory, "pg_serial"));
         await standby.StartAsync();
 
         await CheckCopiedAsync(cluster, standby);
@@ -148,35 +159,29 @@ public sealed class CloneTests : ServerTest
         await cluster.FollowedAsync(cluster.Servers[2]);
     }
 
-    // On its way pg_rewind empties settings and replaces files one by one.
+    // It is killed with half of the data set aside, and then pg_rewind fails on its way.
     [Fact]
     public async Task A_rewind_that_was_cut_short_is_completed()
     {
-        var cluster = await ManagedCluster.StartAsync();
-        Keep(cluster.Servers);
-        var standby = cluster.Servers[3];
-        await cluster.Servers[1].ExecuteAsync(
-            "CREATE TABLE t AS SELECT i, repeat('x', 500) FROM generate_series(1, 20000) i");
-        await cluster.FollowedAsync(cluster.Servers[1]);
-        await standby.ExecuteAsync("SELECT pg_promote()");
-        await Poll.UntilAsync(
-            "the rewind begins", () => standby.Log().Contains("(aside)", StringComparison.Ordinal));
-        ServerProcesses.KillBelow(Path.GetDirectoryName(standby.DataDirectory)!);
-        for (int tries = 1; tries <= 8; tries++)
-        {
-            var starting = standby.TryStartAsync();
-            await Task.WhenAny(
-                starting, Task.Delay(tries * 50, TestContext.Current.CancellationToken));
-            ServerProcesses.KillBelow(Path.GetDirectoryName(standby.DataDirectory)!);
+        var cluster = await ScatteredAsync();
+        var standby = cluster.Servers[2];
+        await ForbidWritingAsync(standby, "pg_serial");
+        await ForbidWritingAsync(standby, "base/1/pg_filenode.map");
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await standby.WaitForLogAsync("could not rename .pg_serial.*denied");
+        await standby.KillAsync();
+        Assert.StartsWith("aside ", await TaskOfAsync(standby), StringComparison.Ordinal);
+        await Command.RunAsync("chmod", "u+w", Path.Combine(standby.DataDirectory, "pg_serial"));
 
-            // Until pg_ctl has seen it, the next start takes the dead postmaster for a live one.
-            await starting;
+        await using (await HeldCopies.OnAsync(cluster.Servers[1]))
+        {
+            await KillWhenAsync(standby, () => HeldCopies.ProgramOfAsync(standby));
         }
 
+        Assert.Contains("base", NamesIn(Path.Combine(standby.DataDirectory, "pgraft.aside")));
         await standby.StartAsync();
 
-        await cluster.FollowedAsync(cluster.Servers[1]);
-        Assert.Equal(20000, await standby.ScalarAsync<long>("SELECT count(*) FROM t"));
+        await CheckCopiedAsync(cluster, standby);
     }
 
     // Both would wait for each other otherwise.
@@ -186,10 +191,11 @@ public sealed class CloneTests : ServerTest
         var cluster = await ManagedCluster.StartAsync(size: 2);
         Keep(cluster.Servers);
         var standby = cluster.Servers[2];
-        await standby.ExecuteAsync("SELECT pg_promote()");
-        await Poll.UntilAsync(
-            "the rewind begins", () => standby.Log().Contains("(aside)", StringComparison.Ordinal));
-        ServerProcesses.KillBelow(Path.GetDirectoryName(standby.DataDirectory)!);
+        await ForbidWritingAsync(standby, "pg_serial");
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await standby.WaitForLogAsync("could not rename .pg_serial");
+        await standby.KillAsync();
+        await Command.RunAsync("chmod", "u+w", Path.Combine(standby.DataDirectory, "pg_serial"));
         await Poll.UntilAsync(
             "the primary has no permit", () => RefusesAsync(cluster.Servers[1]));
 
@@ -228,26 +234,28 @@ public sealed class CloneTests : ServerTest
         await IsLeftAloneAsync(cluster, other, "an independent primary");
     }
 
-    // With a tablespace, and WAL in another place.
     private async Task<ManagedCluster> ScatteredAsync()
     {
-        string first = "";
-        var cluster = await ManagedCluster.StartAsync(
-            prepare: async primary =>
-            {
-                first = Path.Combine(Path.GetDirectoryName(primary.DataDirectory)!, "space");
-                await Command.TryRunAsServerUserAsync("mkdir", first);
-                await primary.ExecuteAsync($"CREATE TABLESPACE space LOCATION '{first}'");
-                await primary.ExecuteAsync(
-                    "CREATE TABLE t TABLESPACE space AS SELECT i FROM generate_series(1, 1000) i");
-            },
-            copyOptions: standby =>
-            {
-                string root = Path.GetDirectoryName(standby.DataDirectory)!;
-                return [$"--waldir={root}/wal", "-T", $"{first}={root}/space"];
-            });
+        var cluster = await ScatteredData.StartAsync();
         Keep(cluster.Servers);
         return cluster;
+    }
+
+    // A directory then cannot be moved to another, so a stage fails at that entry.
+    private static Task<string> ForbidWritingAsync(TestServer server, string entry) =>
+        Command.RunAsync("chmod", "a-w", Path.Combine(server.DataDirectory, entry));
+
+    private static Task<string> TaskOfAsync(TestServer server) =>
+        File.ReadAllTextAsync(Path.Combine(server.DirectoryBeside, "rejoin"));
+
+    private static async Task KillWhenAsync(TestServer server, Func<Task> isThere)
+    {
+        var starting = server.TryStartAsync();
+        await isThere();
+        ServerProcesses.KillBelow(Path.GetDirectoryName(server.DataDirectory)!);
+
+        // Until pg_ctl has seen it, the next start takes the dead postmaster for a live one.
+        await starting;
     }
 
     // As after the loss of data_dir together with a promotion by hand.
@@ -266,13 +274,9 @@ public sealed class CloneTests : ServerTest
         // It connects at its start, and is compared a moment later.
         await standby.WaitForLogAsync("(clone)");
         await cluster.FollowedAsync(cluster.Servers[1]);
-        await cluster.Servers[1].ExecuteAsync("INSERT INTO t VALUES (-1)");
-        await Poll.UntilAsync(
-            "the copy follows", () => standby.ScalarAsync<long>("SELECT count(*) FROM t"),
-            count => count == 1001);
-        string root = Path.GetDirectoryName(standby.DataDirectory)!;
-        Assert.Equal(["pgraft.2.1"], NamesIn($"{root}/wal"));
-        Assert.Equal(["pgraft.2.1"], NamesIn($"{root}/space"));
+        await ScatteredData.CheckFollowsAsync(standby, cluster.Servers[1]);
+        Assert.Equal(["pgraft.2.1"], ScatteredData.OwnEntriesIn(ScatteredData.WalOf(standby)));
+        Assert.Equal(["pgraft.2.1"], ScatteredData.OwnEntriesIn(ScatteredData.SpaceOf(standby)));
         Assert.DoesNotContain(NamesIn(standby.DataDirectory), name => name.StartsWith(
             "pgraft.", StringComparison.Ordinal));
     }

@@ -6,6 +6,8 @@ namespace PgRaft.Cluster.Tests;
 
 public sealed class RestoredDataTests : ServerTest
 {
+    private const string Lacks = "this server's data lacks WAL that it had before";
+
     private string _backup = "";
 
     // The member remembers what it was, and its data is another server's.
@@ -92,6 +94,82 @@ public sealed class RestoredDataTests : ServerTest
         await Poll.UntilAsync("node 1 counts again", () => Task.FromResult(!File.Exists(mark)));
     }
 
+    // Neither has a backup_label: the standby's copy is cold, the primary's as after a crash.
+    [Fact]
+    [Trait("Category", "slow")]
+    [Trait("Category", "versions")]
+    public async Task Data_from_a_snapshot_is_recognized_and_loses_no_commit()
+    {
+        var cluster = await ManagedAsync();
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
+        await standby.StopAsync();
+        string cold = await CopyOfAsync(standby);
+        await standby.StartAsync();
+        await primary.ExecuteAsync("CHECKPOINT");
+        string hot = await SnapshotOfAsync(primary);
+        await primary.ExecuteAsync("INSERT INTO probe VALUES (7)");
+        await MarkedAsync(primary, primary, standby);
+        await Task.WhenAll(cluster.Servers.Servers.Select(s => s.KillAsync()));
+
+        await RestoreAsync(primary, hot);
+        await RestoreAsync(standby, cold);
+        Assert.True(await primary.ScalarAsync<bool>("SELECT pg_is_in_recovery()"));
+        await cluster.Servers[3].StartAsync();
+
+        var next = await cluster.SettledAsync(TimeSpan.FromSeconds(60));
+        Assert.Equal(1, await next.ScalarAsync<long>("SELECT count(*) FROM probe WHERE i = 7"));
+        Assert.Contains(Lacks, primary.Log(), StringComparison.Ordinal);
+        Assert.Contains(Lacks, standby.Log(), StringComparison.Ordinal);
+        Assert.DoesNotContain(Lacks, cluster.Servers[3].Log(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    [Trait("Category", "versions")]
+    public async Task Data_that_has_only_moved_on_is_not_taken_for_restored()
+    {
+        var cluster = await ManagedAsync();
+        var (old, standby) = (cluster.Servers[1], cluster.Servers[3]);
+        await MarkedAsync(old, old, standby);
+        var cancellation = TestContext.Current.CancellationToken;
+        string early = await File.ReadAllTextAsync(MarkOf(standby), cancellation);
+
+        // A crash, and then a rewind.
+        await old.ExecuteAsync("INSERT INTO probe SELECT generate_series(1, 10000)");
+        await old.KillAsync();
+        var primary = await cluster.SettledAsync();
+        await old.TryStartAsync();
+        await cluster.FollowedAsync(primary, TimeSpan.FromSeconds(60));
+        await old.ExecuteAsync("SELECT pgraft_switchover(1)");
+        await cluster.FollowedAsync(old, TimeSpan.FromSeconds(60));
+
+        // A mark that was not flushed for long, so that its WAL is gone; and one that is damaged.
+        await standby.StopAsync();
+        await old.ExecuteAsync("SELECT pg_switch_wal()");
+        await old.ExecuteAsync("CHECKPOINT");
+        await standby.StartAsync();
+        await MarkedAsync(old, standby);
+        await Poll.UntilAsync("a restartpoint in a later segment", async () =>
+        {
+            await standby.ExecuteAsync("CHECKPOINT");
+            return await standby.ScalarAsync<bool>(
+                "SELECT redo_lsn >= $1::pg_lsn FROM pg_control_checkpoint()", SegmentAfter(early));
+        });
+        string damaged = early.Replace(" 00000001 0", " 00000001 F", StringComparison.Ordinal);
+        foreach (string mark in new[] { early, damaged })
+        {
+            await standby.StopAsync();
+            string wal = Path.Combine(standby.DataDirectory, "pg_wal");
+            Array.ForEach(Directory.GetFiles(wal, $"*00000000{SegmentOf(early)}"), File.Delete);
+            await File.WriteAllTextAsync(MarkOf(standby), mark, cancellation);
+            await standby.StartAsync();
+        }
+
+        Assert.All(
+            cluster.Servers.Servers,
+            s => Assert.DoesNotContain(Lacks, s.Log(), StringComparison.Ordinal));
+    }
+
     [Fact]
     public async Task A_standby_that_is_started_without_its_signal_file_stays_one()
     {
@@ -121,10 +199,56 @@ public sealed class RestoredDataTests : ServerTest
             option);
     }
 
-    private async Task RestoreAsync(TestServer server)
+    private async Task RestoreAsync(TestServer server, string? copy = null)
     {
         await Command.RunAsync("rm", "-r", server.DataDirectory);
-        await Command.RunAsync("cp", "-a", _backup, server.DataDirectory);
+        await Command.RunAsync("cp", "-a", copy ?? _backup, server.DataDirectory);
         await server.StartAsync();
+    }
+
+    private static async Task<string> CopyOfAsync(TestServer server)
+    {
+        string copy = Path.Combine(await TestRun.NewDirectoryAsync("copy"), "data");
+        await Command.RunAsync("cp", "-a", server.DataDirectory, copy);
+        File.Delete(Path.Combine(copy, "postmaster.pid"));
+        return copy;
+    }
+
+    // The worker goes on, so that the server stays the primary; it changes no data.
+    private static async Task<string> SnapshotOfAsync(TestServer server)
+    {
+        int worker = server.WorkerPid;
+        string[] writers =
+            [.. ServerProcesses.ChildrenOf(server.Postmaster).Except([worker]).Select(p => $"{p}")];
+        await Command.TryRunAsync("kill", ["-STOP", .. writers]);
+        try
+        {
+            return await CopyOfAsync(server);
+        }
+        finally
+        {
+            await Command.TryRunAsync("kill", ["-CONT", .. writers]);
+        }
+    }
+
+    private static string MarkOf(TestServer server) =>
+        Path.Combine(server.DirectoryBeside, "wal_mark");
+
+    private static long PositionIn(string mark) => Convert.ToInt64(mark.Split(' ')[2], 16);
+
+    private static string SegmentOf(string mark) => $"{PositionIn(mark) >> 24:X8}";
+
+    private static string SegmentAfter(string mark) => $"0/{(PositionIn(mark) >> 24) + 1:X}000000";
+
+    // A record is padded to eight bytes.
+    private static async Task MarkedAsync(TestServer primary, params TestServer[] servers)
+    {
+        long end = await primary.ScalarAsync<long>(
+            "SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint");
+        await Poll.UntilAsync(
+            "the marks have all WAL",
+            () => servers.All(s => File.Exists(MarkOf(s))
+                && File.ReadAllText(MarkOf(s)) is { Length: > 0 } mark
+                && PositionIn(mark) > end - 8));
     }
 }

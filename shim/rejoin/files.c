@@ -1,0 +1,251 @@
+/*
+ * files.c
+ *	  File operations for replacing a server's data.
+ *
+ * PostgreSQL's own raise errors, which end a postmaster, or follow links.  Nothing here
+ * follows a link while it removes.
+ *
+ * Threading: the main thread of the postmaster or the worker.
+ *
+ * On failure: false, and a line in the log with the file and the reason; errno stays.
+ */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE				/* syncfs */
+#endif
+#include "rejoin/rejoin.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/file_perm.h"
+#include "storage/fd.h"
+
+#define OPEN_DIRECTORIES 16
+
+/* Always false. */
+bool
+pgraft_file_failed(const char *action, const char *path)
+{
+	int			reason = errno;
+
+	ereport(LOG,
+			(errcode_for_file_access(),
+			 errmsg("pgraft: could not %s \"%s\": %m", action, path)));
+	errno = reason;
+	return false;
+}
+
+/* Also a link that leads nowhere. */
+bool
+pgraft_exists(const char *path)
+{
+	struct stat st;
+
+	return lstat(path, &st) == 0;
+}
+
+bool
+pgraft_is_link(const char *path)
+{
+	struct stat st;
+
+	return lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
+}
+
+/* By whatever links and mounts the two are reached. */
+bool
+pgraft_is_same_file(const char *one, const char *other)
+{
+	struct stat a;
+	struct stat b;
+
+	return strcmp(one, other) == 0 ||
+		(stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino);
+}
+
+char *
+pgraft_read_link(const char *path)
+{
+	char		target[PATH_MAX];
+	ssize_t		length = readlink(path, target, sizeof(target));
+
+	if (length >= 0)
+		return pnstrdup(target, length);
+	(void) pgraft_file_failed("read link", path);
+	return NULL;
+}
+
+/* A directory that does not exist has no entries. */
+bool
+pgraft_list_directory(const char *path, List **names)
+{
+	DIR		   *dir = opendir(path);
+	struct dirent *entry;
+	bool		is_read;
+
+	*names = NIL;
+	if (dir == NULL)
+		return errno == ENOENT || pgraft_file_failed("open directory", path);
+	while (errno = 0, (entry = readdir(dir)) != NULL)
+		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+			*names = lappend(*names, pstrdup(entry->d_name));
+	is_read = errno == 0 || pgraft_file_failed("read directory", path);
+	closedir(dir);
+	return is_read;
+}
+
+/* Logs nothing: the caller knows the name. */
+bool
+pgraft_read_rest(int fd, StringInfo content)
+{
+	char		buffer[4096];
+	ssize_t		size;
+
+	while ((size = read(fd, buffer, sizeof(buffer))) > 0)
+		appendBinaryStringInfo(content, buffer, (int) size);
+	return size == 0;
+}
+
+static bool
+read_file(const char *path, StringInfo content)
+{
+	int			fd = open(path, O_RDONLY | O_CLOEXEC);
+	bool		is_read;
+
+	initStringInfo(content);
+	if (fd < 0)
+		return pgraft_file_failed("open file", path);
+	is_read = pgraft_read_rest(fd, content) || pgraft_file_failed("read file", path);
+	close(fd);
+	return is_read;
+}
+
+/* NULL also if there is no such file, which is not logged. */
+char *
+pgraft_read_text(const char *path)
+{
+	StringInfoData content;
+
+	return pgraft_exists(path) && read_file(path, &content) ? content.data : NULL;
+}
+
+/* There as a whole or not at all, also after a power failure. */
+static bool
+write_file(const char *path, const char *bytes, size_t size, mode_t mode)
+{
+	char	   *fresh = psprintf("%s.new", path);
+	bool		is_written;
+	int			fd;
+
+	/* One that is left over may have another mode. */
+	(void) unlink(fresh);
+	fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+	if (fd < 0)
+		return pgraft_file_failed("create file", fresh);
+	errno = ENOSPC;				/* a short write sets none */
+	is_written = (write(fd, bytes, size) == (ssize_t) size && pg_fsync(fd) == 0) ||
+		pgraft_file_failed("write file", fresh);
+	close(fd);
+	return is_written && durable_rename(fresh, path, LOG) == 0;
+}
+
+/* For the owner alone: it may have a password. */
+bool
+pgraft_write_text(const char *path, const char *text)
+{
+	return write_file(path, text, strlen(text), PG_FILE_MODE_OWNER);
+}
+
+/* One that exists stays: it may be root's. */
+bool
+pgraft_create_empty(const char *path)
+{
+	return pgraft_exists(path) || write_file(path, "", 0, pg_file_create_mode);
+}
+
+bool
+pgraft_copy_small_file(const char *from, const char *to)
+{
+	StringInfoData content;
+
+	return read_file(from, &content) && write_file(to, content.data, content.len, pg_file_create_mode);
+}
+
+bool
+pgraft_make_directory(const char *path)
+{
+	return MakePGDirectory(path) == 0 || errno == EEXIST ||
+		pgraft_file_failed("create directory", path);
+}
+
+/* In place of the link that is there, if any. */
+bool
+pgraft_set_link(const char *path, const char *target)
+{
+	return ((unlink(path) == 0 || errno == ENOENT) && symlink(target, path) == 0) ||
+		pgraft_file_failed("create link", path);
+}
+
+bool
+pgraft_rename(const char *from, const char *to)
+{
+	if (rename(from, to) == 0)
+		return true;
+	ereport(LOG,
+			(errcode_for_file_access(),
+			 errmsg("pgraft: could not rename \"%s\" to \"%s\": %m", from, to)));
+	return false;
+}
+
+static bool
+walk(const char *path, int (*visit) (const char *, const struct stat *, int, struct FTW *))
+{
+	int			result = nftw(path, visit, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
+
+	return result == 0 || (result < 0 && pgraft_file_failed("read directory", path));
+}
+
+static int
+remove_entry(const char *path, const struct stat *st, int kind, struct FTW *position)
+{
+	return remove(path) == 0 || pgraft_file_failed("remove", path) ? 0 : 1;
+}
+
+/* A file, a link, or a directory with all in it; or nothing. */
+bool
+pgraft_remove_tree(const char *path)
+{
+	return (!pgraft_exists(path) && errno == ENOENT) || walk(path, remove_entry);
+}
+
+static int
+set_own_mode(const char *path, const struct stat *st, int kind, struct FTW *position)
+{
+	mode_t		mode = S_ISDIR(st->st_mode) ? pg_dir_create_mode : pg_file_create_mode;
+
+	return S_ISLNK(st->st_mode) || (st->st_mode & ACCESSPERMS) == mode || chmod(path, mode) == 0 ||
+		pgraft_file_failed("change the permissions of", path) ? 0 : 1;
+}
+
+/* Gives the group the access that it has to this server's data directory, and no more. */
+bool
+pgraft_set_own_modes(const char *path)
+{
+	return walk(path, set_own_mode);
+}
+
+/* Not sync(), which also waits for an archive that does not answer, and reports nothing. */
+bool
+pgraft_sync_file_system(const char *path)
+{
+	int			fd = open(path, O_RDONLY | O_CLOEXEC);
+	bool		is_synced = (fd >= 0 && syncfs(fd) == 0) ||
+		pgraft_file_failed("synchronize the file system of", path);
+
+	if (fd >= 0)
+		close(fd);
+	return is_synced;
+}

@@ -1,0 +1,71 @@
+/*
+ * restored.c
+ *	  Recognizes data that was put back from a backup, a snapshot or a copy of the files.
+ *
+ * The cluster counts on commits that this member had, and such data lacks.  Recovery
+ * removes backup_label and goes past the mark, so the file "restored" in data_dir says it
+ * until the member has caught up.
+ *
+ * Threading: the postmaster, before recovery.
+ *
+ * On failure: the server does not start; it would be trusted.
+ */
+#include "rejoin/rejoin.h"
+
+#define RESTORED "restored"
+
+/* A rewind, and a copy that pgraft has just made, lose no acknowledged commit. */
+static bool
+is_backup(void)
+{
+	const char *label = pgraft_read_text("backup_label");
+
+	if (label == NULL)
+		return pgraft_exists("backup_label");
+	return strstr(label, PGRAFT_REWIND_LABEL) == NULL &&
+		strstr(label, "\nLABEL: " PGRAFT_CLONE_LABEL "\n") == NULL;
+}
+
+/*
+ * Without standby.signal a standby, or old data of any server, would write WAL of its own
+ * on the cluster's timeline, and nothing would tell it from the primary's.  Only the
+ * server that was the primary itself may start as one.  An administrator's own recovery
+ * to a point in time is left alone.
+ */
+static void
+begin_as_standby(bool is_older)
+{
+	bool		was_primary = pgraft_was_primary_since(1) && !pgraft_exists("backup_label") &&
+		!pgraft_exists(pgraft_in_data_dir(RESTORED));
+
+	if (!pgraft_manage_replication || !(pgraft_has_role() || is_older) || was_primary ||
+		pgraft_exists("standby.signal") || pgraft_exists("recovery.signal"))
+		return;
+	if (!pgraft_create_empty("standby.signal"))
+		ereport(FATAL, (errmsg("pgraft: could not create standby.signal: %m")));
+	ereport(LOG,
+			(errmsg("pgraft: starting this server as a standby"),
+			 errdetail("Its data is a backup, or that of a standby."),
+			 errhint("To start it as a server of its own, set \"pgraft.manage_replication\" to off, remove \"pgraft.role\" from postgresql.auto.conf, and remove standby.signal.")));
+}
+
+void
+pgraft_check_restored_data(void)
+{
+	bool		is_member = pgraft_exists(pgraft_in_data_dir(PGRAFT_RECORD));
+	XLogRecPtr	marked;
+	bool		is_older = is_member && pgraft_lacks_marked_wal(&marked);
+
+	if (is_older)
+		ereport(LOG,
+				(errmsg("pgraft: this server's data lacks WAL that it had before, up to %X/%X",
+						LSN_FORMAT_ARGS(marked)),
+				 errdetail("The data was put back from a backup, a snapshot or a copy. The cluster does not count on this server until it has caught up.")));
+	if ((is_older || (is_member && is_backup())) && !pgraft_create_empty(pgraft_in_data_dir(RESTORED)))
+		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
+	begin_as_standby(is_older);
+
+	/* A mark that is never reached, as after an accepted loss, would be missed at each start. */
+	if (is_older || !is_member)
+		(void) pgraft_forget_wal_mark();
+}

@@ -1,0 +1,283 @@
+/*
+ * wal_mark.c
+ *	  A mark, in data_dir, of WAL that this server has had on its disk.
+ *
+ * Data that is put back from a disk snapshot has no backup_label, and looks as after a
+ * crash.  But it lacks the marked WAL, which data that has only crashed never does.
+ *
+ * The mark is the end of a whole record that was flushed, with a checksum of its page up
+ * to there.  Not the flushed position itself: recovery overwrites a record that is torn.
+ * A mark stays true, so it need not be flushed; an older one only shows less.
+ *
+ * Why it is hard: WAL also goes away in order.  A checkpoint recycles it; a change of the
+ * timeline renames its file, or abandons it; a rewind or a copy replaces it, which is why
+ * they remove the mark.
+ *
+ * Threading: the worker's main thread writes; the postmaster reads before there is one.
+ *
+ * On failure: a mark that is damaged or missing is none.
+ */
+#include "rejoin/rejoin.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "access/xlog_internal.h"
+#include "access/xlogrecord.h"
+#include "common/file_perm.h"
+#include "port/pg_crc32c.h"
+#include "replication/walreceiver.h"
+#include "storage/fd.h"
+
+#define MARK "wal_mark"
+#define MARK_FORMAT "%020llu %08X %016llX %08X"
+#define MARK_BYTES 65
+#define MARK_EVERY_MS 1000
+
+/* How far back the end of a record is looked for. */
+#define MOST_PAGES 64
+
+typedef struct Mark
+{
+	unsigned long long system_id;
+	TimeLineID	timeline;
+	unsigned long long lsn;
+	pg_crc32c	checksum;
+} Mark;
+
+static pg_crc32c
+checksum_of(const void *bytes, size_t size)
+{
+	pg_crc32c	crc;
+
+	INIT_CRC32C(crc);
+	COMP_CRC32C(crc, bytes, size);
+	FIN_CRC32C(crc);
+	return crc;
+}
+
+/* One line of a fixed length, with a checksum of its own. */
+static void
+format_mark(const Mark *mark, char text[MARK_BYTES + 1])
+{
+	int			length = snprintf(text, MARK_BYTES + 1, MARK_FORMAT, mark->system_id, mark->timeline,
+								  mark->lsn, mark->checksum);
+
+	snprintf(text + length, MARK_BYTES + 1 - length, " %08X\n", checksum_of(text, length));
+}
+
+static bool
+read_mark(Mark *mark)
+{
+	const char *text = pgraft_read_text(pgraft_in_data_dir(MARK));
+	char		whole[MARK_BYTES + 1];
+
+	if (text == NULL ||
+		sscanf(text, "%llu %X %llX %X", &mark->system_id, &mark->timeline, &mark->lsn, &mark->checksum) != 4)
+		return false;
+	format_mark(mark, whole);
+	return strncmp(text, whole, MARK_BYTES) == 0;
+}
+
+/* The page with the byte before a position.  A recycled file has one of an earlier position. */
+static bool
+read_page(const char *path, XLogRecPtr end, PGAlignedXLogBlock *page)
+{
+	XLogRecPtr	start = (end - 1) - (end - 1) % XLOG_BLCKSZ;
+	int			fd = open(path, O_RDONLY | O_CLOEXEC);
+	bool		is_read = fd >= 0 &&
+		pread(fd, page->data, XLOG_BLCKSZ, XLogSegmentOffset(start, wal_segment_size)) == XLOG_BLCKSZ;
+
+	if (fd >= 0)
+		close(fd);
+	return is_read && ((XLogPageHeader) page->data)->xlp_pageaddr == start;
+}
+
+/* How many bytes of its page are before a position; all if that is the next one's start. */
+static uint32
+bytes_before(XLogRecPtr end)
+{
+	return (uint32) ((end - 1) % XLOG_BLCKSZ) + 1;
+}
+
+/* Where the last record ends that does so within the first bytes of a page; 0 = none does. */
+static uint64
+last_record_end(const char *page, uint32 size)
+{
+	XLogPageHeader header = (XLogPageHeader) page;
+	uint64		at = XLogPageHeaderSize(header);
+	uint64		end = 0;
+	uint32		length = 0;
+
+	if (header->xlp_info & XLP_FIRST_IS_CONTRECORD)
+	{
+		end = at + header->xlp_rem_len;
+		at = MAXALIGN(end);
+	}
+	for (; at + sizeof(length) <= size; at = MAXALIGN(end))
+	{
+		memcpy(&length, page + at, sizeof(length));
+		if (length < SizeOfXLogRecord || at + length > size)
+			break;
+		end = at + length;
+	}
+	return end <= size ? end : 0;
+}
+
+static bool
+make_mark(TimeLineID timeline, XLogRecPtr flushed, Mark *mark)
+{
+	for (int pages = 0; pages < MOST_PAGES && flushed > 0; pages++)
+	{
+		PGAlignedXLogBlock page;
+		char		path[MAXPGPATH];
+		uint32		size = bytes_before(flushed);
+		uint64		end;
+
+		XLogFilePath(path, timeline, (flushed - 1) / wal_segment_size, wal_segment_size);
+		end = read_page(path, flushed, &page) ? last_record_end(page.data, size) : 0;
+		flushed -= size;
+		if (end > 0)
+		{
+			*mark = (Mark) {GetSystemIdentifier(), timeline, flushed + end, checksum_of(page.data, end)};
+			return true;
+		}
+	}
+	return false;
+}
+
+/* 0 = not known yet. */
+static XLogRecPtr
+flushed_wal(TimeLineID *timeline)
+{
+	TimeLineID	received_on;
+	XLogRecPtr	received;
+	XLogRecPtr	replayed;
+
+	if (!RecoveryInProgress())
+	{
+		*timeline = pgraft_timeline();
+		return pgraft_flushed_lsn();
+	}
+	received = GetWalRcvFlushRecPtr(NULL, &received_on);
+	replayed = GetXLogReplayRecPtr(timeline);
+	if (received > replayed)
+		*timeline = received_on;
+	return Max(received, replayed);
+}
+
+/* In place and without a flush.  A failure is logged once. */
+static void
+write_mark(const Mark *mark)
+{
+	static char *path = NULL;
+	static bool has_failed = false;
+	char		text[MARK_BYTES + 1];
+	bool		is_written;
+	int			fd;
+
+	if (path == NULL)
+		path = pgraft_in_data_dir(MARK);
+	format_mark(mark, text);
+	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
+	is_written = fd >= 0 && write(fd, text, MARK_BYTES) == MARK_BYTES;
+	if (!is_written && !has_failed)
+		(void) pgraft_file_failed("write file", path);
+	has_failed = !is_written;
+	if (fd >= 0)
+		close(fd);
+}
+
+/*
+ * Whenever the worker is awake, which in a managed database is several times a second.
+ * Recovery after a start passes WAL that is marked already.
+ */
+void
+pgraft_keep_wal_mark(void)
+{
+	static Mark last;
+	static XLogRecPtr last_flushed = 0;
+	static int64 next_ms = 0;
+	TimeLineID	timeline = 0;
+	XLogRecPtr	flushed;
+	Mark		mark;
+
+	if (!pgraft_has_role() || pgraft_boot_ms() < next_ms || (flushed = flushed_wal(&timeline)) == last_flushed)
+		return;
+	if (next_ms == 0 && !read_mark(&last))
+		last = (Mark) {0};
+	last_flushed = flushed;
+	next_ms = pgraft_boot_ms() + MARK_EVERY_MS;
+	if (make_mark(timeline, flushed, &mark) &&
+		(mark.lsn > last.lsn || mark.timeline > last.timeline || mark.system_id != last.system_id))
+	{
+		write_mark(&mark);
+		last = mark;
+	}
+}
+
+/* By the history of a later timeline, the marked WAL is past the end of its own. */
+static bool
+is_abandoned(const Mark *mark, const char *history_file)
+{
+	TimeLineID	later;
+	ListCell   *cell;
+
+	if (sscanf(history_file, "%8X", &later) != 1 || later <= mark->timeline)
+		return false;
+	foreach(cell, pgraft_read_history(".", later))
+	{
+		const PgraftFork *fork = lfirst(cell);
+
+		if (fork->ended == mark->timeline)
+			return fork->lsn < mark->lsn;
+	}
+	return true;
+}
+
+/*
+ * Whether the data is older than the mark, or has other WAL in its place.  The first file
+ * of a timeline repeats the one before, so any file with the same bytes will do.  Of
+ * another database cluster the mark says nothing: its member leaves that alone.
+ */
+bool
+pgraft_lacks_marked_wal(XLogRecPtr *marked)
+{
+	ControlFileData *control = pgraft_read_control(".");
+	char		segment[MAXFNAMELEN];
+	bool		is_overwritten = false;
+	Mark		mark;
+	List	   *names;
+	ListCell   *cell;
+
+	if (control == NULL || !read_mark(&mark) || mark.system_id != control->system_identifier ||
+		!pgraft_list_directory(XLOGDIR, &names))
+		return false;
+	*marked = mark.lsn;
+	XLogFileName(segment, mark.timeline, (mark.lsn - 1) / wal_segment_size, wal_segment_size);
+	foreach(cell, names)
+	{
+		const char *name = lfirst(cell);
+		PGAlignedXLogBlock page;
+
+		if (IsTLHistoryFileName(name) && is_abandoned(&mark, name))
+			return false;
+		if (!(IsXLogFileName(name) || IsPartialXLogFileName(name)) ||
+			strncmp(name + 8, segment + 8, XLOG_FNAME_LEN - 8) != 0 ||
+			!read_page(psprintf(XLOGDIR "/%s", name), mark.lsn, &page))
+			continue;
+		if (checksum_of(page.data, bytes_before(mark.lsn)) == mark.checksum)
+			return false;
+		is_overwritten |= strcmp(name, segment) == 0;
+	}
+	return is_overwritten || control->checkPoint < mark.lsn ||
+		control->checkPointCopy.ThisTimeLineID < mark.timeline;
+}
+
+bool
+pgraft_forget_wal_mark(void)
+{
+	char	   *path = pgraft_in_data_dir(MARK);
+
+	return !pgraft_exists(path) || durable_unlink(path, LOG) == 0;
+}
