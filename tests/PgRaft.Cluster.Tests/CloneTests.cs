@@ -207,7 +207,8 @@ public sealed class CloneTests : ServerTest
     [Fact]
     public async Task Another_database_is_left_alone()
     {
-        var cluster = await ManagedCluster.StartAsync(size: 2);
+        var cluster = await ManagedCluster.StartAsync(
+            size: 2, configure: s => s.Settings["pgraft.authenticate_members"] = "off");
         Keep(cluster.Servers);
         var other = await TestServer.CreateEmptyAsync(3);
         cluster.Servers.Adopt(other);
