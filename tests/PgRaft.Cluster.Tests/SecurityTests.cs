@@ -27,6 +27,34 @@ public sealed class SecurityTests : ServerTest
             StringComparison.Ordinal);
     }
 
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_new_managed_cluster_authenticates_its_members_without_any_set_up()
+    {
+        var cluster = await ManagedCluster.StartAsync(size: 2);
+        Keep(cluster.Servers);
+        foreach (var server in cluster.Servers.Servers)
+        {
+            await server.WaitForLogAsync("members are authenticated");
+            Assert.Equal(["auto|"], await server.RowsAsync(
+                "SELECT value, severity FROM pgraft.settings_check "
+                    + "WHERE name = 'pgraft.authenticate_members'"));
+        }
+
+        var stranger = await TestServer.CreateEmptyAsync(3);
+        cluster.Servers.Adopt(stranger);
+        await Command.RunPostgresAsync(
+            "initdb", "-N", "-A", "trust", "-U", TestRun.SuperUser, "-D", stranger.DataDirectory);
+        await stranger.StartNewAsync("WAITING");
+        var leader = await cluster.Servers.LeaderAmongAsync(cluster.Servers.Servers.Take(2));
+
+        var error = await leader.ErrorOfAsync(
+            $"SELECT pgraft_add_node(3, '127.0.0.1', {stranger.RaftPort})");
+
+        Assert.Equal("55000", error.SqlState);
+        Assert.Contains("pg_basebackup", error.Hint, StringComparison.Ordinal);
+    }
+
     // As Kubernetes mounts secrets and Debian keeps keys: owned by root, for a group to read.
     [Fact]
     public async Task A_file_is_private_by_the_rule_of_ssl_key_file()

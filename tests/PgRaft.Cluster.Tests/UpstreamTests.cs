@@ -2,6 +2,7 @@
 using System.Text.RegularExpressions;
 
 using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
@@ -65,6 +66,47 @@ public sealed class UpstreamTests : ServerTest
                 + "max_prepared_transactions = 77$");
 
         Assert.Empty(await cluster.Servers[2].RowsAsync(Finding));
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task The_trials_ignore_the_settings_of_the_database_and_can_be_cancelled()
+    {
+        var cluster = await ManagedCluster.StartAsync(size: 2);
+        Keep(cluster.Servers);
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
+        await using var session = await primary.OpenAsync();
+        await using var onStandby = await standby.OpenAsync();
+
+        // All of it is allowed to the owner of the database.
+        await session.ExecuteAsync(
+            """
+            CREATE FUNCTION public.current_setting(text) RETURNS text
+                LANGUAGE sql AS $$ SELECT '100000' $$;
+            ALTER DATABASE postgres SET search_path = public, pg_catalog;
+            ALTER DATABASE postgres SET default_transaction_isolation = serializable;
+            ALTER DATABASE postgres SET local_preload_libraries = missing;
+            """);
+        await Poll.UntilAsync(
+            "the standby has the settings",
+            () => onStandby.ScalarAsync<bool>("SELECT count(*) > 0 FROM pg_db_role_setting"));
+        Assert.False(await session.ScalarAsync<bool>($"SELECT EXISTS ({Finding})"));
+
+        await session.ExecuteAsync("ALTER DATABASE postgres RESET ALL");
+        int backend = await session.ScalarAsync<int>("SELECT pg_backend_pid()");
+        await using var other = await primary.OpenAsync();
+        await using (await Freezer.ProcessesAsync(standby.Postmaster))
+        {
+            var trial = session.ExecuteAsync(Finding);
+            await Poll.UntilAsync(
+                "the trial waits on its latch, and is cancelled",
+                () => other.ScalarAsync<bool>(
+                    "SELECT count(pg_cancel_backend(pid)) = 1 FROM pg_stat_activity "
+                        + "WHERE pid = $1 AND wait_event = 'Extension'",
+                    backend));
+            var error = await Assert.ThrowsAsync<Npgsql.PostgresException>(() => trial);
+            Assert.Equal("57014", error.SqlState);
+        }
     }
 
     private static async Task FoundAsync(TestServer server, string pattern) =>

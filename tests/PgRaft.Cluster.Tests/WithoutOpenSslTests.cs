@@ -12,15 +12,18 @@ namespace PgRaft.Cluster.Tests;
 public sealed class WithoutOpenSslTests : ServerTest
 {
     [Fact]
-    public async Task Only_authentication_and_tls_need_it_and_say_so_without_a_crash()
+    public async Task Only_tls_needs_it_and_says_so_without_a_crash()
     {
         var bin = await PreloadingBinAsync();
         var ports = new List<int>();
         var cluster = await NewClusterAsync(3, Founding.InitialCluster, server =>
         {
             server.BinDirectory = bin;
+            server.Settings["pgraft.authenticate_members"] = "on";
             ports.Add(HttpPort.Open(server));
         });
+        await Task.WhenAll(
+            cluster.Servers.Select(s => s.WaitForLogAsync("members are authenticated")));
 
         await cluster.AddServerAsync(4, server => server.BinDirectory = bin);
         await (await cluster.LeaderAmongAsync(cluster.Servers.Take(3))).ExecuteAsync(
@@ -53,6 +56,16 @@ public sealed class WithoutOpenSslTests : ServerTest
         await Command.GiveToServerUserAsync(secret);
         server.Settings["pgraft.auth_enabled"] = "on";
         server.Settings["pgraft.cluster_secret_file"] = $"'{secret}'";
+
+        await server.RestartAsync();
+        await server.WaitForLogAsync("cluster secret");
+
+        // They are not read.
+        server.Settings["pgraft.tls_enabled"] = "on";
+        foreach (string file in new[] { "cert", "key", "ca" })
+        {
+            server.Settings[$"pgraft.tls_{file}_file"] = $"'{secret}'";
+        }
 
         await server.RestartAsync();
 

@@ -368,15 +368,15 @@ internal sealed class PeerChannel : IAsyncDisposable
 
     // The answer to the hello, and what the other side has proved before it.
     private async ValueTask<(Frame Answer, KeyProof Proof)> SayHelloAsync(
-        Hello mine, FrameStream frames, CancellationTokenSource limit)
+        Hello hello, FrameStream frames, CancellationTokenSource limit)
     {
         var (key, token, writer) = (_security.Key, limit.Token, new FrameWriter());
         if (key is not null)
         {
-            mine = mine with { Challenge = RandomNumber.Bytes(KeyExchange.ChallengeBytes) };
+            hello = hello with { Challenge = RandomNumber.Bytes(KeyExchange.ChallengeBytes) };
         }
 
-        mine.Write(writer);
+        hello.Write(writer);
         await frames.WriteAsync(writer.Finish(MessageType.Hello, 0), token).ConfigureAwait(false);
         var answer = await ReadAnswerAsync(frames, token).ConfigureAwait(false);
         if (key is null || !KeyExchange.BeginsWith(answer))
@@ -385,8 +385,8 @@ internal sealed class PeerChannel : IAsyncDisposable
         }
 
         // The further round trip must not shorten the distance that a member may be away.
-        limit.CancelAfter(ConnectLimitOf(mine));
-        var proof = await KeyExchange.AsCallerAsync(key, mine, answer, frames, token)
+        limit.CancelAfter(ConnectLimitOf(hello));
+        var proof = await KeyExchange.AsCallerAsync(key, hello, answer, frames, token)
             .ConfigureAwait(false);
         return (await ReadAnswerAsync(frames, token).ConfigureAwait(false), proof);
     }

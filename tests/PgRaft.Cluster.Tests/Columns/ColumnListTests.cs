@@ -25,6 +25,7 @@ public sealed class ColumnListTests : ServerTest
         SELECT format('%s.%s', f.oid::regproc, a.name)
         FROM ours f, unnest(f.proargnames, f.proargmodes) a(name, mode)
         WHERE a.mode IN ('o', 't') AND f.oid NOT IN (SELECT refobjid FROM in_views)
+            AND f.proname <> 'get_failover' -- the first columns of pgraft.failover
         UNION ALL
         SELECT f.oid::regproc::text FROM ours f
         WHERE f.proargmodes IS NULL AND has_function_privilege('pgraft_monitor', f.oid, 'EXECUTE')

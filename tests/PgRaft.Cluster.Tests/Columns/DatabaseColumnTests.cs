@@ -45,7 +45,7 @@ public sealed class DatabaseColumnTests : ServerTest
     [Fact]
     [ValuesOf(
         "pgraft.failover", "epoch", "phase", "primary_id", "successor_id", "mode", "standbys",
-        "failover_after", "maintenance_until", "max_lag_bytes")]
+        "failover_after", "maintenance_until", "max_lag_bytes", "standbys_in_force")]
     public async Task The_rules_are_those_that_were_set()
     {
         const string Rules = """
@@ -63,5 +63,13 @@ public sealed class DatabaseColumnTests : ServerTest
         await server.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
 
         Assert.Equal(["1|running|1||strict|2|00:00:05|True|1000"], await server.RowsAsync(Rules));
+        await Poll.UntilAsync(
+            "two standbys are in force",
+            () => server.ScalarAsync<bool>("SELECT standbys_in_force = 2 FROM pgraft.failover"));
+
+        // As release 1.1 declared it.
+        Assert.Equal(
+            ["strict|1000"],
+            await server.RowsAsync("SELECT mode, max_lag_bytes FROM pgraft.get_failover()"));
     }
 }

@@ -154,7 +154,7 @@ public sealed class MemberKeyTests : IAsyncDisposable
     }
 
     [Fact]
-    public async Task What_a_member_has_said_itself_is_no_proof()
+    public async Task A_proof_of_the_key_that_is_sent_back_is_refused()
     {
         await StartAsync("ours");
         await RequiredAsync(1);
