@@ -113,17 +113,12 @@ pgraft_flushed_lsn(void)
 #endif
 }
 
-/* Until the process ends, or sets NULL.  Since 15 a value has an owner, also without a session. */
-static inline void
-pgraft_set_for_process(const char *name, const char *value)
-{
-#if PG_VERSION_NUM >= 150000
-	(void) set_config_option_ext(name, value, PGC_SIGHUP, PGC_S_SESSION, BOOTSTRAP_SUPERUSERID,
-								 GUC_ACTION_SET, true, LOG, false);
+/* Before 16, restore_command and archive_command are expanded in a buffer of this size. */
+#if PG_VERSION_NUM >= 160000
+#define PGRAFT_LONGEST_COMMAND PG_INT32_MAX
 #else
-	(void) set_config_option(name, value, PGC_SIGHUP, PGC_S_SESSION, GUC_ACTION_SET, true, LOG, false);
+#define PGRAFT_LONGEST_COMMAND MAXPGPATH
 #endif
-}
 
 /* All settings, sorted by name; the array is a copy since 16. */
 static inline struct config_generic **

@@ -39,6 +39,12 @@ startup_shmem(void)
 
 	pgraft_note_start();
 	pgraft_note_shutdown_checkpoint();
+	if (IsPostmasterEnvironment && !IsBinaryUpgrade)
+	{
+		pgraft_ignore_used_target();
+		pgraft_prepare_restore();
+		pgraft_prepare_archiver();
+	}
 	if (pgraft_create_shared())
 	{
 		pgraft_gate_init(&pgraft_shared()->gate);
@@ -75,7 +81,9 @@ _PG_init(void)
 		/* A single-user server is for repairs, and pgraft's own use when it rewinds. */
 		if (IsPostmasterEnvironment)
 		{
+			pgraft_note_recovery();
 			pgraft_rejoin_install();
+			pgraft_wrap_commands();
 			pgraft_gate_install();
 			pgraft_check_streams();
 			pgraft_receiver_install();

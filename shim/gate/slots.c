@@ -2,10 +2,11 @@
  * slots.c
  *	  Replication slots of the members that follow this server.
  *
- * A slot keeps the WAL that a standby still needs, also while it is away.  It is
- * made when the member connects for the first time, in the process that will send
- * to it, and goes when the member has left the cluster or this server is a standby
- * itself: one that nobody uses would fill the disk.
+ * A slot keeps the WAL that a standby still needs, also while it is away.  A
+ * server makes those of all members when it becomes the primary, because one that is
+ * down or delayed connects much later; one that is missing or lost is made when its
+ * member connects.  A slot goes when the member has left the cluster or this server is
+ * a standby itself: one that nobody uses would fill the disk.
  *
  * Threading: the process of one connection; the worker's main thread.
  *
@@ -13,7 +14,7 @@
  * error; one that cannot be dropped, because its member is still connected, is tried
  * again now and then.
  */
-#include "gate/gate.h"
+#include "gate/slots.h"
 
 #include "replication/slot.h"
 #include "storage/lwlock.h"
@@ -51,6 +52,24 @@ evict_holder(const char *name)
 	ConditionVariableCancelSleep();
 }
 
+/* It keeps the WAL from the last checkpoint on, or from an earlier position. */
+static void
+create_slot(const char *name, XLogRecPtr earlier)
+{
+	pgraft_create_slot(name);
+	ReplicationSlotReserveWal();
+	if (!XLogRecPtrIsInvalid(earlier) && earlier < MyReplicationSlot->data.restart_lsn)
+	{
+		SpinLockAcquire(&MyReplicationSlot->mutex);
+		MyReplicationSlot->data.restart_lsn = earlier;
+		SpinLockRelease(&MyReplicationSlot->mutex);
+	}
+	ReplicationSlotMarkDirty();
+	ReplicationSlotSave();
+	ReplicationSlotRelease();
+	ReplicationSlotsComputeRequiredLSN();
+}
+
 /*
  * Called when a member connects to get WAL.  One that has proven who it is takes its slot
  * from whoever has it.
@@ -64,13 +83,39 @@ pgraft_make_slot(int32 node_id, bool may_evict)
 		evict_holder(name);
 	if (is_useless(name))
 		ReplicationSlotDrop(name, true);
-	if (SearchNamedReplicationSlot(name, true) != NULL)
-		return;
-	pgraft_create_slot(name);
-	ReplicationSlotReserveWal();
-	ReplicationSlotMarkDirty();
-	ReplicationSlotSave();
-	ReplicationSlotRelease();
+	if (SearchNamedReplicationSlot(name, true) == NULL)
+		create_slot(name, InvalidXLogRecPtr);
+}
+
+/*
+ * Makes the slots that the members in the order lack.  How far each has come is not known,
+ * so they keep all WAL that there is.
+ */
+void
+pgraft_make_slots(const PgraftOrder *order, XLogRecPtr oldest)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	/* An error would end the worker; the member's connection reports it. */
+	PG_TRY();
+	{
+		for (int i = 0; i < order->member_count && max_replication_slots > 0; i++)
+		{
+			char	   *name = psprintf(PGRAFT_SLOT_NAME, (unsigned int) order->members[i]);
+
+			if (SearchNamedReplicationSlot(name, true) == NULL)
+				create_slot(name, oldest);
+		}
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(caller);
+		FlushErrorState();
+		LWLockReleaseAll();
+		if (MyReplicationSlot != NULL)
+			ReplicationSlotRelease();
+	}
+	PG_END_TRY();
 }
 
 /* That of a member, or none of ours. */

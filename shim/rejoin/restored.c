@@ -39,7 +39,7 @@ begin_as_standby(bool is_older)
 		!pgraft_exists(pgraft_in_data_dir(RESTORED));
 
 	if (!pgraft_manage_replication || !(pgraft_has_role() || is_older) || was_primary ||
-		pgraft_exists("standby.signal") || pgraft_exists("recovery.signal"))
+		pgraft_exists("standby.signal") || pgraft_is_recovered())
 		return;
 	if (!pgraft_create_empty("standby.signal"))
 		ereport(FATAL, (errmsg("pgraft: could not create standby.signal: %m")));

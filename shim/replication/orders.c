@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/file_perm.h"
+#include "gate/slots.h"
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 #include "utils/memutils.h"
@@ -86,13 +87,14 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		return;
 	}
 	pgraft_drop_slots(order);
-
-	/* A server that is promoted looks in the archive for the numbers of timelines in use. */
 	if (order->upstream == pgraft_node_id)
-		pgraft_resume_archive();
-	else if (order->upstream == 0 && pgraft_upstream_of(pg_atomic_read_u64(&gate->role)) != 0 &&
-			 GetRecoveryState() == RECOVERY_STATE_ARCHIVE)
-		pgraft_pause_archive();
+		pgraft_make_slots(order, pgraft_find_oldest_wal());
+	else if (!RecoveryInProgress())
+		pgraft_share_leftovers();
+	if (order->upstream != 0)
+		pgraft_open_archive();
+	else if (HotStandbyActive() && RecoveryInProgress())
+		pgraft_close_archive();
 	if (!is_in_force && GetRecoveryState() != RECOVERY_STATE_DONE)
 		role_writes++;
 	settings[ROLE_SETTING].value = psprintf("%s:%u", role, role_writes);
@@ -105,11 +107,16 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 static void
 promote(PgraftDatabase *seen)
 {
-	int			fd = open(PROMOTE_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
+	int			fd;
 
-	if (fd < 0 || close(fd) != 0 || kill(PostmasterPid, SIGUSR1) != 0)
-		refuse(seen, "cannot promote the server");
+	/* The order of these files counts, and no second one may stay: see pgraft_restore_script. */
 	pgraft_note_promotion();
+	if (PromoteIsTriggered() && pgraft_has_file(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE)))
+		return;
+	fd = open(PROMOTE_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
+	if (fd < 0 || close(fd) != 0 || !pgraft_write_small_file(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE), "") ||
+		kill(PostmasterPid, SIGUSR1) != 0)
+		refuse(seen, "cannot promote the server");
 }
 
 /*
@@ -143,6 +150,7 @@ pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
 	(void) unlink(PROMOTE_FILE);
 	if (order->join != PGRAFT_JOIN_FOLLOW)
 	{
+		pgraft_set_unarchived_aside();
 		if (!pgraft_plan_rejoin(order->join, order->epoch, order->conninfo))
 			refuse(seen, "cannot write to pgraft.data_dir");
 		return seen->status == PGRAFT_OK;

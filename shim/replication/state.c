@@ -40,9 +40,9 @@ static bool is_promoting = false;
 void
 pgraft_assign_role(const char *newval, void *extra)
 {
+	pgraft_keep_leftovers();
 	if (IsUnderPostmaster && AmStartupProcess())
 	{
-		pgraft_obey_archive_pause();
 		pg_atomic_write_u64(&pgraft_shared()->gate.role, pgraft_pack_role(newval));
 		__atomic_store_n(&pgraft_shared()->gate.startup, MyProc, __ATOMIC_RELEASE);
 	}
@@ -53,7 +53,6 @@ void
 pgraft_role_init(PgraftGate *gate)
 {
 	pg_atomic_init_u64(&gate->role, pgraft_pack_role(pgraft_role));
-	pg_atomic_init_u64(&gate->archive_pause.end_ms, 0);
 	gate->startup = NULL;
 	gate->torn_at = InvalidXLogRecPtr;
 }
@@ -157,7 +156,7 @@ look_at_standby(PgraftDatabase *seen)
 	if (pgraft_is_past_fork(seen->replayed_lsn, replayed_on, received_on))
 		received_on = replayed_on;
 	seen->timeline = (int32) Max(replayed_on, received_on);
-	seen->is_archive_paused = pgraft_look_at_archive_pause(replayed_on);
+	seen->is_delayed = recovery_min_apply_delay > 0 || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
 }
 
 /*
@@ -204,6 +203,8 @@ look_at_primary(PgraftDatabase *seen)
 		seen->end_lsn = pgraft_flushed_lsn();
 	seen->stalled_ms = pgraft_stalled_ms(seen->end_lsn);
 	seen->timeline = (int32) pgraft_timeline();
+	pgraft_inherit_wal((TimeLineID) seen->timeline);
+	pgraft_note_recovery_end();
 	seen->has_checkpoint = has_checkpoint(seen->timeline);
 	pgraft_list_standbys(seen);
 }
@@ -237,4 +238,6 @@ pgraft_look_at_database(PgraftDatabase *seen)
 		seen->role = PGRAFT_SERVER_PRIMARY;
 		look_at_primary(seen);
 	}
+	seen->is_recovered = pgraft_is_recovered();
+	seen->unarchived = pgraft_count_unarchived(state == RECOVERY_STATE_DONE, pgraft_pack_role(pgraft_role));
 }

@@ -1,154 +1,130 @@
 /*
  * archived_wal.c
- *	  Keeps a standby from being misled by what a former primary has archived.
+ *	  Lets a standby restore only the cluster's history from the archive.
  *
- * Why it is hard: a primary that stops archives its last segment, which goes on after
- * the point where its successor's timeline begins.  Until the successor's segment is in
- * the archive too, a standby with a restore_command takes the old one, replays past the
- * fork, and can never follow.  PostgreSQL has no hook for the files that it restores.
- * So a standby that leaves its primary does without the archive until it is on the next
- * timeline.  Where that comes too late, it must at least stream nothing from the new
- * primary: it would confirm commits that it cannot replay.  Its member then rewinds it.
+ * An archive has more than that: a primary that stops archives its last segment, which
+ * goes on after the point where its successor's timeline begins, and a restore test adds
+ * a timeline of its own.  PostgreSQL would replay the one and aim at the other, and the
+ * standby could follow no more.  So a script (commands.c) refuses
  *
- * Threading: the worker's main thread decides, and the startup process obeys when it reads
- * the settings.  The check of a stream runs in the WAL receiver.
+ * - history files that differ from the timelines which the member has written down,
+ * - the segments of an ended timeline, from the one in which it ends,
+ * - and all segments while the archive is closed: while the standby cannot know whether
+ *   its timeline has ended.  That is from its start, and from the end of an epoch, until a
+ *   primary admits it or its member names one.
  *
- * On failure: a pause ends by itself, at the first reload after its time.
+ * Data that is not consistent yet needs the archive, and keeps it.  A server that is
+ * promoted sees all history files, so that it takes a number that is not in use.
+ *
+ * Threading: the postmaster, the worker's main thread and the WAL receiver write files in
+ * data_dir; the script reads them for the startup process.
+ *
+ * On failure: the archive stays open.  A standby that replays past a fork is rewound.
  */
 #include "wal/wal.h"
 
-#include <signal.h>
+#include <fcntl.h>
+#include <unistd.h>
 
-#include "access/timeline.h"
-#include "replication/walreceiver.h"
+#include "access/xlog_internal.h"
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
 
-/* Longer than most changes of the primary.  A standby that is promoted by hand needs its archive. */
-#define LONGEST_PAUSE_MS 8000
+/* MemberRecordFile.cs writes it: a line for each timeline, with its number and first LSN. */
+#define TIMELINES "timelines"
+#define CLOSED "archive_closed"
 
-static WalReceiverFunctionsType receiver_functions;
-static walrcv_identify_system_fn next_identify_system;
-static walrcv_startstreaming_fn next_start_streaming;
+/*
+ * PostgreSQL removes the file "promote" when it stops looking for a timeline to follow.  The
+ * data may be a backup that is newer than what the member knows.
+ */
+const char *const pgraft_restore_script =
+	"d=$PGRAFT_MEMBER_DIR\n"
+	"if [ -e " PGRAFT_RECOVERED_FILE " ] || [ ! -e \"$d/" TIMELINES "\" ]; then restore; exit; fi\n"
+	"before= expected=\n"
+	"if [ $1 != ${1%.history} ]; then\n"
+	"  wanted=$((0x${1%.history}))\n"
+	"  while read -r timeline start; do\n"
+	"    expected=\"$expected${before:+ $before $start}\" before=$timeline\n"
+	"    if [ $timeline = $wanted ]; then\n"
+	"      restore </dev/null || exit\n"
+	"      [ \" $(echo $(grep -v '^#' $2 | cut -f1,2))\" = \"$expected\" ]; exit\n"
+	"    fi\n"
+	"  done <\"$d/" TIMELINES "\"\n"
+	"  [ $wanted -le $PGRAFT_DATA_TIMELINE ] || { [ -e \"$d/" PGRAFT_PROMOTED_FILE "\" ] && [ ! -e promote ]; } || exit 1\n"
+	"else\n"
+	"  [ ! -e \"$d/" CLOSED "\" ] || exit 1\n"
+	"  wanted=$((0x${1%????????????????})) segment=${1#????????}\n"
+	"  end=$(((0x${segment%????????} << 32) + (0x${segment#????????} + 1) * $PGRAFT_SEGMENT_BYTES))\n"
+	"  while read -r timeline start; do\n"
+	"    [ \"$before\" != $wanted ] || [ $end -le $(((0x${start%/*} << 32) + 0x${start#*/})) ] || exit 1\n"
+	"    before=$timeline\n"
+	"  done <\"$d/" TIMELINES "\"\n"
+	"fi\n"
+	"restore";
 
-/* Of the server that this WAL receiver is connected to. */
-static TimeLineID primary_timeline;
-
-/* Whether WAL that was replayed on one timeline goes on after a later one has left that. */
+/* Whether a file in pg_wal is wholly a part of the cluster's history, before its newest timeline. */
 bool
-pgraft_is_past_fork(XLogRecPtr replayed, TimeLineID replayed_on, TimeLineID later)
+pgraft_is_of_ended_timeline(const char *name)
 {
-	ListCell   *cell;
+	const char *text = pgraft_read_small_file(pgraft_in_data_dir(TIMELINES));
+	TimeLineID	wanted;
+	TimeLineID	before = 0;
+	TimeLineID	timeline;
+	XLogSegNo	segment = 0;
+	uint32		high;
+	uint32		low;
+	int			length;
 
-	if (later <= replayed_on)
+	if (IsXLogFileName(name) || IsBackupHistoryFileName(name))
+		XLogFromFileName(name, &wanted, &segment, wal_segment_size);
+	else if (!IsTLHistoryFileName(name) || sscanf(name, "%8X", &wanted) != 1)
 		return false;
-	foreach(cell, readTimeLineHistory(later))
+	for (; sscanf(text, "%u %X/%X%n", &timeline, &high, &low, &length) == 3; text += length)
 	{
-		TimeLineHistoryEntry *entry = lfirst(cell);
-
-		if (entry->tli == replayed_on)
-			return replayed > entry->end;
+		if (before == wanted)
+			return (segment + 1) * wal_segment_size <= ((uint64) high << 32 | low);
+		before = timeline;
 	}
 	return false;
 }
 
-static char *
-identify_system(WalReceiverConn *connection, TimeLineID *timeline)
+/* Not synced: every start decides again. */
+void
+pgraft_close_archive(void)
 {
-	char	   *system_id = next_identify_system(connection, timeline);
+	int			fd = open(pgraft_in_data_dir(CLOSED), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 
-	primary_timeline = *timeline;
-	return system_id;
+	if (fd >= 0)
+		close(fd);
 }
 
-/* Whatever timeline it asks for: its first answer says how far it has replayed. */
-static bool
-start_streaming(WalReceiverConn *connection, const WalRcvStreamOptions *options)
+void
+pgraft_open_archive(void)
 {
-	TimeLineID	replayed_on;
-	XLogRecPtr	replayed = GetXLogReplayRecPtr(&replayed_on);
-
-	if (!options->logical && pgraft_has_role() &&
-		pgraft_is_past_fork(replayed, replayed_on, primary_timeline))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("pgraft: this server has diverged, and cannot follow a primary on timeline %u",
-						primary_timeline),
-				 errdetail("It has replayed timeline %u up to %X/%X, past the point where the two part.",
-						   replayed_on, LSN_FORMAT_ARGS(replayed)),
-				 errhint("pgraft rewinds it. If that does not begin, see \"note\" in pgraft.cluster.")));
-	return next_start_streaming(connection, options);
+	(void) unlink(pgraft_in_data_dir(CLOSED));
 }
 
 /*
- * In the postmaster: a WAL receiver that loaded its library itself would connect at once.
+ * Before each recovery.
  */
 void
-pgraft_check_streams(void)
+pgraft_prepare_restore(void)
 {
-	load_file("libpqwalreceiver", false);
-	receiver_functions = *WalReceiverFunctions;
-	next_identify_system = receiver_functions.walrcv_identify_system;
-	receiver_functions.walrcv_identify_system = identify_system;
-	next_start_streaming = receiver_functions.walrcv_startstreaming;
-	receiver_functions.walrcv_startstreaming = start_streaming;
-	WalReceiverFunctions = &receiver_functions;
-}
+	bool		is_crc_right;
+	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
+	TimeLineID	timeline = Max(control->minRecoveryPointTLI, control->checkPointCopy.ThisTimeLineID);
+	bool		is_standby = pgraft_has_file("standby.signal");
 
-/*
- * Before the reload that takes a standby's primary away.  One that has its newest WAL
- * from the archive is catching up, and needs it.  A stream that has brought nothing new
- * stands at the beginning of its segment.
- */
-void
-pgraft_pause_archive(void)
-{
-	PgraftArchivePause *pause = &pgraft_shared()->gate.archive_pause;
-	TimeLineID	replayed_on;
-	XLogRecPtr	replayed = GetXLogReplayRecPtr(&replayed_on);
-
-	if (recoveryRestoreCommand[0] == '\0' ||
-		GetWalRcvFlushRecPtr(NULL, NULL) < replayed - replayed % wal_segment_size)
-		return;
-	pause->timeline = replayed_on;
-	pg_atomic_write_u64(&pause->end_ms, (uint64) pgraft_boot_ms() + LONGEST_PAUSE_MS);
-}
-
-/* It takes effect with the next reload. */
-void
-pgraft_resume_archive(void)
-{
-	pg_atomic_write_u64(&pgraft_shared()->gate.archive_pause.end_ms, 0);
-}
-
-/*
- * At each look at a standby: ends a pause that is over, and says whether there is one.
- */
-bool
-pgraft_look_at_archive_pause(TimeLineID replayed_on)
-{
-	PgraftArchivePause *pause = &pgraft_shared()->gate.archive_pause;
-	int64		end_ms = (int64) pg_atomic_read_u64(&pause->end_ms);
-
-	if (end_ms == 0)
-		return false;
-	if (replayed_on == pause->timeline && pgraft_boot_ms() < end_ms)
-		return true;
-	pgraft_resume_archive();
-	(void) kill(PostmasterPid, SIGHUP);
-	return false;
-}
-
-/*
- * In the startup process, at each reload.  A value of its own hides the one in the
- * files, which no other process sees changed.
- */
-void
-pgraft_obey_archive_pause(void)
-{
-	static bool was_paused = false;
-	bool		is_paused = pgraft_boot_ms() <
-		(int64) pg_atomic_read_u64(&pgraft_shared()->gate.archive_pause.end_ms);
-
-	if (is_paused != was_paused)
-		pgraft_set_for_process("restore_command", is_paused ? "" : NULL);
-	was_paused = is_paused;
+	if (setenv("PGRAFT_DATA_TIMELINE", psprintf("%u", timeline), 1) != 0 ||
+		setenv("PGRAFT_SEGMENT_BYTES", psprintf("%d", wal_segment_size), 1) != 0)
+		ereport(FATAL, (errmsg("pgraft: could not set an environment variable: %m")));
+	if (is_standby)
+		(void) unlink(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE));
+	if (is_standby && pgraft_manage_replication && pgraft_has_file(pgraft_in_data_dir(TIMELINES)) &&
+		!pgraft_has_file("backup_label") && XLogRecPtrIsInvalid(control->backupStartPoint))
+		pgraft_close_archive();
+	else
+		pgraft_open_archive();
+	pfree(control);
 }

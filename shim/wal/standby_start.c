@@ -29,8 +29,6 @@
 #include "catalog/pg_control.h"
 #include "common/controldata_utils.h"
 
-static bool is_kept_on_timeline = false;
-
 /* A file that is used again has pages of earlier positions.  False if that cannot be read. */
 static bool
 lacks_page(const char *path, XLogRecPtr page)
@@ -88,20 +86,9 @@ stay_if_past_fork(XLogRecPtr replayed, TimeLineID replayed_on)
 	if (replayed_on == 0 || !pgraft_is_past_fork(replayed, replayed_on, findNewestTimeLine(replayed_on)))
 		return;
 	SetConfigOption("recovery_target_timeline", "current", PGC_POSTMASTER, PGC_S_OVERRIDE);
-	is_kept_on_timeline = true;
 	ereport(LOG,
 			(errmsg("pgraft: this server stays on timeline %u until it is rewound or restarted", replayed_on),
 			 errdetail("It has replayed past the beginning of the newest timeline that it knows of.")));
-}
-
-/*
- * That lasts as long as the postmaster.  The timeline that was in the way may be abandoned,
- * and the server then has to follow another one without a rewind.
- */
-bool
-pgraft_is_kept_on_timeline(void)
-{
-	return is_kept_on_timeline;
 }
 
 /*
@@ -113,7 +100,7 @@ pgraft_prepare_standby_start(void)
 	bool		is_crc_right;
 	ControlFileData *control;
 
-	if (!pgraft_has_role() || access("standby.signal", F_OK) != 0)
+	if (!pgraft_has_role() || pgraft_is_recovered() || access("standby.signal", F_OK) != 0)
 		return;
 	control = get_controlfile(DataDir, &is_crc_right);
 	if (is_crc_right)

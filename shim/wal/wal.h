@@ -1,6 +1,6 @@
 /*
  * wal.h
- *	  Keeps a standby to the WAL of the cluster's history.
+ *	  Keeps standbys to the WAL of the cluster's history, and its archive complete.
  *
  * Threading and failure: see the header of each file.
  */
@@ -9,14 +9,53 @@
 
 #include "shared/shared.h"
 
-/* ---- archived_wal.c ---- */
+/* In data_dir: the member's record; and from the order to promote until WAL is inherited. */
+#define PGRAFT_RECORD_FILE "database"
+#define PGRAFT_PROMOTED_FILE "promoted"
+
+/* In the data directory; see recovered.c. */
+#define PGRAFT_RECOVERED_FILE "pgraft.recovered"
+
+/* ---- files.c ---- */
+
+extern bool pgraft_has_file(const char *path);
+extern bool pgraft_write_small_file(const char *path, const char *text);
+extern char *pgraft_read_small_file(const char *path);
+
+/* ---- commands.c ---- */
+
+extern void pgraft_wrap_commands(void);
+extern ArchiveMode pgraft_archive_mode(void);
+
+/* ---- archived_wal.c: what is restored ---- */
+
+extern const char *const pgraft_restore_script;
+extern void pgraft_prepare_restore(void);
+extern void pgraft_close_archive(void);
+extern void pgraft_open_archive(void);
+extern bool pgraft_is_of_ended_timeline(const char *name);
+
+/* ---- unarchived_wal.c: what is archived ---- */
+
+extern const char *const pgraft_archive_script;
+extern void pgraft_prepare_archiver(void);
+extern void pgraft_keep_leftovers(void);
+extern void pgraft_share_leftovers(void);
+extern void pgraft_set_unarchived_aside(void);
+extern void pgraft_inherit_wal(TimeLineID own);
+extern int32 pgraft_count_unarchived(bool is_primary, uint64 role);
+
+/* ---- recovered.c ---- */
+
+extern bool pgraft_is_recovered(void);
+extern void pgraft_note_recovery(void);
+extern void pgraft_ignore_used_target(void);
+extern void pgraft_note_recovery_end(void);
+
+/* ---- streams.c ---- */
 
 extern bool pgraft_is_past_fork(XLogRecPtr replayed, TimeLineID replayed_on, TimeLineID later);
 extern void pgraft_check_streams(void);
-extern void pgraft_pause_archive(void);
-extern void pgraft_resume_archive(void);
-extern bool pgraft_look_at_archive_pause(TimeLineID replayed_on);
-extern void pgraft_obey_archive_pause(void);
 
 /* ---- torn_record.c ---- */
 
@@ -26,6 +65,5 @@ extern bool pgraft_cut_torn_record(XLogRecPtr end, TimeLineID timeline);
 /* ---- standby_start.c ---- */
 
 extern void pgraft_prepare_standby_start(void);
-extern bool pgraft_is_kept_on_timeline(void);
 
 #endif							/* PGRAFT_WAL_H */

@@ -1,6 +1,5 @@
 // Standbys with a restore_command, whose archive has WAL that the former primary wrote after the
 // fork. PostgreSQL replays that unless the new timeline's segment is in the archive too.
-using System.Text.RegularExpressions;
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
@@ -25,7 +24,7 @@ public sealed class ArchivedWalTests : ServerTest
     public async Task A_standby_follows_although_the_stopped_primary_has_archived_more(
         bool wasRestarted)
     {
-        var cluster = await StartAsync(size: 3, restoreIf: "true");
+        var cluster = await StartAsync();
         var (old, next, standby) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
         await HoldPromotionAsync(next);
         if (wasRestarted)
@@ -53,18 +52,29 @@ public sealed class ArchivedWalTests : ServerTest
         });
     }
 
+    // Release 1.1 leaves such a standby, and so does a backup that was not consistent yet.
     [Fact]
-    public async Task After_a_slow_change_a_standby_has_diverged_and_still_starts()
+    [Trait("Category", "versions")]
+    public async Task A_standby_that_has_diverged_streams_nothing_still_starts_and_is_rewound()
     {
-        var cluster = await StartAsync(size: 3, restoreIf: "true");
+        var cluster = await StartAsync();
         var (old, next, standby) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
         string last = await old.ScalarAsync<string>(PresentSegment);
         await HoldPromotionAsync(next);
         await StopWithoutStreamingTheRestAsync(old, next);
-        await standby.WaitForLogAsync($"restored log file \"{last}\"");
+        await Poll.UntilAsync("the standby restores the last segment", () =>
+        {
+            File.Delete(Path.Combine(standby.DirectoryBeside, "archive_closed"));
+            return standby.Log().Contains($"log file \"{last}\"", StringComparison.Ordinal);
+        });
         File.Delete(HoldOf(next));
-        await _archive.AddAsync(next, "00000002.history");
-        await standby.WaitForLogAsync("new timeline 2 forked off");
+        await Poll.UntilAsync("the standby is refused a stream", async () =>
+        {
+            await standby.ExecuteAsync(
+                $"ALTER SYSTEM SET primary_conninfo = '{Standby.ConnectionTo(next)}'");
+            await standby.ExecuteAsync("SELECT pg_reload_conf()");
+            return standby.Log().Contains("this server has diverged", StringComparison.Ordinal);
+        });
 
         // The first start follows a crash of the worker, and has the same postmaster.
         await standby.ExecuteAsync("CHECKPOINT");
@@ -80,60 +90,50 @@ public sealed class ArchivedWalTests : ServerTest
         Assert.Contains(Rewind, standby.Log(), StringComparison.Ordinal);
     }
 
+    // The other servers have no restore_command, and so no history file for the skipped number.
     [Fact]
     [Trait("Category", "versions")]
-    public async Task A_promoted_standby_takes_no_timeline_that_the_archive_has()
+    public async Task The_timeline_of_a_restore_test_is_neither_followed_nor_taken()
     {
-        var cluster = await StartAsync(size: 3, restoreIf: "true");
+        var cluster = await StartAsync();
         var standby = cluster.Servers[3];
         await File.WriteAllTextAsync(
             Path.Combine(_archive.Location, "00000002.history"), "1\t0/1000000\ta test restore\n",
             TestContext.Current.CancellationToken);
+        await standby.RestartAsync();
+        await cluster.FollowedAsync(cluster.Servers[1]);
 
         await cluster.Servers[2].ExecuteAsync("SELECT pgraft_switchover(3)");
 
         Assert.Contains("selected new timeline ID: 3", standby.Log(), StringComparison.Ordinal);
+        await cluster.FollowedAsync(standby);
+        Assert.Equal(
+            standby.Settings["restore_command"].Trim('\''),
+            await standby.ScalarAsync<string>("SHOW restore_command"));
     }
 
-    // The standby finds the segment only after it was told to follow: before PostgreSQL knows of
-    // the new timeline, or after. One that is not whole is what pg_receivewal leaves.
-    [Theory]
+    // It must leave the segment alone before it knows of the fork, and after.
+    [Fact]
     [Trait("Category", "versions")]
-    [InlineData("grep -q pgraft_3_2 postgresql.auto.conf", true)]
-    [InlineData("grep -q pgraft_3_2 postgresql.auto.conf", false)]
-    [InlineData("test -e pg_wal/00000002.history", true)]
-    public async Task A_standby_that_replays_past_the_fork_streams_nothing_and_is_rewound(
-        string restoreIf, bool isWhole)
+    public async Task A_standby_that_was_down_during_the_change_replays_nothing_past_the_fork()
     {
-        var cluster = await StartAsync(size: 5, restoreIf, isArchiving: isWhole);
-        var (old, standby) = (cluster.Servers[1], cluster.Servers[3]);
+        var cluster = await StartAsync();
+        var (old, next, standby) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
+        await old.ExecuteAsync("SELECT pg_switch_wal(); INSERT INTO probe VALUES (1)");
+        await cluster.FollowedAsync(old);
         string last = await old.ScalarAsync<string>(PresentSegment);
         await standby.StopAsync();
-        await StopWithoutStreamingTheRestAsync(old, cluster.Servers[2]);
-        if (!isWhole)
-        {
-            await _archive.AddAsync(old, last);
-        }
+        await next.ExecuteAsync("SELECT pgraft_switchover(2)");
+        await cluster.SettledAsync();
+        await next.ExecuteAsync("INSERT INTO probe VALUES (2)");
+        await _archive.AddAsync(old, last);
 
-        var primary = await cluster.SettledAsync();
-        await primary.ExecuteAsync("SELECT pg_switch_wal()");
-        await primary.ExecuteAsync("INSERT INTO probe VALUES (2)");
-
-        // It asks for no stream, like one that catches up from the archive, and so keeps that.
-        await File.AppendAllTextAsync(
-            Path.Combine(standby.DataDirectory, "postgresql.auto.conf"), "primary_conninfo = ''\n",
-            TestContext.Current.CancellationToken);
         await standby.StartAsync();
 
         await Poll.UntilAsync(
-            "the standby has new rows", () => standby.ScalarAsync<bool>(HasNewRows),
-            TimeSpan.FromSeconds(60));
-        await cluster.FollowedAsync(primary);
-        var diverged = Regex.Match(
-            standby.Log(), $"restored log file \"{last}\".*?{Regex.Escape(Rewind)}",
-            RegexOptions.Singleline);
-        Assert.True(diverged.Success, "the standby did not diverge, or was not rewound");
-        Assert.DoesNotMatch("started streaming WAL|restarted WAL streaming", diverged.Value);
+            "the standby has new rows", () => standby.ScalarAsync<bool>(HasNewRows));
+        Assert.DoesNotContain(
+            $"restored log file \"{last}\"", standby.Log(), StringComparison.Ordinal);
     }
 
     private static string HoldOf(TestServer server) =>
@@ -164,13 +164,12 @@ public sealed class ArchivedWalTests : ServerTest
     }
 
     // Node 1 archives, node 2 is to replace it, and node 3 restores.
-    private async Task<ManagedCluster> StartAsync(
-        int size, string restoreIf, bool isArchiving = true)
+    private async Task<ManagedCluster> StartAsync()
     {
-        var cluster = await ManagedCluster.StartAsync(size, server =>
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             server.Settings["pgraft.failover_priority"] = server.NodeId == 2 ? "2" : "1";
-            _archive.Configure(server, server.NodeId == 1 && isArchiving, restoreIf);
+            _archive.Configure(server, isArchiving: server.NodeId == 1);
             if (server.NodeId != 3)
             {
                 server.Settings.Remove("restore_command");

@@ -1,7 +1,10 @@
 // A member's record in data_dir, as JSON, so that a person can read it: the file "database". While
-// it is there the server needs permits to commit (gate.c).
+// it is there the server needs permits to commit (gate.c). The file "timelines" beside it has the
+// newest timelines that the member knows, in a form that a shell reads (archived_wal.c).
 // Threading: one writer. Failure: PgraftException; a file that cannot be read is never taken for
 // none.
+using System.Globalization;
+using System.Text;
 using System.Text.Json;
 
 using PgRaft.Consensus.Storage;
@@ -13,6 +16,8 @@ namespace PgRaft.Server.Database;
 internal static class MemberRecordFile
 {
     public const string FileName = "database";
+
+    private const string TimelinesName = "timelines";
 
     public static MemberRecord? Read(string directory)
     {
@@ -31,15 +36,38 @@ internal static class MemberRecordFile
         }
     }
 
-    public static void Write(this MemberRecord record, string directory) => DurableFile.Write(
-        Path.Combine(directory, FileName),
-        JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));
+    public static void Write(this MemberRecord record, string directory) =>
+        Write(record, directory, FileName);
 
     /// <summary>Prepares what it will be once the server has the primary's data
     /// (rejoin.c).</summary>
-    public static void WriteNext(this MemberRecord record, string directory) => DurableFile.Write(
-        Path.Combine(directory, FileName + ".next"),
-        JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));
+    public static void WriteNext(this MemberRecord record, string directory) =>
+        Write(record, directory, FileName + ".next");
 
-    public static void Delete(string directory) => File.Delete(Path.Combine(directory, FileName));
+    public static void Delete(string directory)
+    {
+        File.Delete(Path.Combine(directory, TimelinesName));
+        File.Delete(Path.Combine(directory, FileName));
+    }
+
+    private static void Write(MemberRecord record, string directory, string name)
+    {
+        WriteTimelines(record.Following.Count > 0 ? record.Following : record.Line, directory);
+        DurableFile.Write(
+            Path.Combine(directory, name),
+            JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));
+    }
+
+    // A record forgets the timelines that its server has not reached, but their forks stay.
+    private static void WriteTimelines(IReadOnlyList<Timeline> timelines, string directory)
+    {
+        string path = Path.Combine(directory, TimelinesName);
+        byte[] text = Encoding.ASCII.GetBytes(string.Concat(timelines.Select(t => string.Create(
+            CultureInfo.InvariantCulture,
+            $"{t.Number} {t.StartLsn >> 32:X}/{(uint)t.StartLsn:X}\n"))));
+        if (!DurableFile.Read(path).AsSpan().StartsWith(text))
+        {
+            DurableFile.Write(path, text);
+        }
+    }
 }

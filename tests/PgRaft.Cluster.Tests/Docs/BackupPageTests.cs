@@ -13,6 +13,7 @@ public sealed class BackupPageTests
 {
     private const string Page = "docs/backup-and-recovery.md";
     private const string Backups = "/var/lib/postgresql/backups";
+    private const string First = "host=10.0.1.11 user=replicator";
 
     private const string InitialCluster =
         "pgraft.initial_cluster = '1=10.0.1.11:7001,2=10.0.1.12:7001,3=10.0.1.13:7001'";
@@ -127,6 +128,42 @@ public sealed class BackupPageTests
             Shows(1, Members, "1|primary|"),
             Shows(1, "INSERT INTO kept VALUES ('first') RETURNING row", "first"),
         ]),
+        ("## Test a restore",
+        [
+            Run(1, $"""
+                mkdir {Backups}/wal
+                cat >>"$PGDATA/postgresql.conf" <<'END'
+                archive_mode = on
+                archive_command = 'test ! -e {Backups}/wal/%f && cp %p {Backups}/wal/%f'
+                restore_command = 'cp {Backups}/wal/%f %p'
+                END
+                pg_ctl restart
+                """),
+            Shows(1, "INSERT INTO kept VALUES ('archived') RETURNING row", "archived"),
+            Run(1, $"pg_basebackup -c fast -D {Backups}/base"),
+            Run(3, $"""
+                pg_basebackup -c fast -D {Backups}/base -d '{First}'
+                cat >>{Backups}/base/postgresql.conf <<'END'
+                unix_socket_directories = '/var/lib/postgresql'
+                pgraft.data_dir = '/var/lib/postgresql/pgraft'
+                END
+                """),
+        ]),
+        ("## Undo a mistake",
+        [
+            Waits(3), Shows(3, "SHOW archive_mode", "off"), Lose(3),
+            Do(1, "SELECT pgraft_kv_put('app/mode', 'back')"),
+            Do(1, "CREATE TABLE precious AS SELECT 'saved' AS row"),
+            Do(1, "SELECT pg_create_restore_point('before the mistake')"),
+            Do(1, "DROP TABLE precious"),
+        ]),
+        ("**6. Copy the other servers",
+        [
+            Shows(1, "INSERT INTO precious VALUES ('later') RETURNING row", "later"),
+            CopyFirst(2), Add(2),
+            Shows(2, "SELECT max(row), pgraft_kv_get('app/mode') FROM precious", "saved|back"),
+            Shows(1, Members, "1|primary|\n2|standby|sync"),
+        ]),
     ];
 
     private static string ChangeLater => Shows(1, "SELECT pgraft_kv_put('app/mode', 'later')", "t");
@@ -197,9 +234,9 @@ public sealed class BackupPageTests
         + $"\n```sql on leader\nSELECT pgraft_add_node({host}, '10.0.1.1{host}', 7001);\n```";
 
     private static string CopyFirst(int host) => Run(host, $"""
-        pg_ctl stop
-        rm -r "$PGDATA"
-        pg_basebackup -c fast -R -D "$PGDATA" -d 'host=10.0.1.11 user=replicator'
+        [ ! -d "$PGDATA" ] || pg_ctl stop
+        rm -rf "$PGDATA"
+        pg_basebackup -c fast -R -D "$PGDATA" -d '{First}'
         cat >>"$PGDATA/postgresql.conf" <<'END'
         pgraft.node_id = {host}
         pgraft.address = '10.0.1.1{host}'

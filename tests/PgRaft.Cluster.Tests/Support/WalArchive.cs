@@ -13,9 +13,8 @@ internal sealed class WalArchive
 
     public string Location => _directory ?? throw new InvalidOperationException("No server yet.");
 
-    /// <summary>Before the server's first start. It restores only while the given command
-    /// succeeds.</summary>
-    public void Configure(TestServer server, bool isArchiving = true, string restoreIf = "true")
+    /// <summary>Before the server's first start.</summary>
+    public void Configure(TestServer server, bool isArchiving = true)
     {
         if (_directory is null)
         {
@@ -27,7 +26,7 @@ internal sealed class WalArchive
         string copy = $"{_directory}/new{server.NodeId}";
         server.Settings["archive_mode"] = isArchiving ? "on" : "off";
         server.Settings["archive_command"] = $"'cp %p {copy} && mv {copy} {_directory}/%f'";
-        server.Settings["restore_command"] = $"'{restoreIf} && cp {_directory}/%f %p'";
+        server.Settings["restore_command"] = $"'cp {_directory}/%f %p'";
     }
 
     /// <summary>Adds a file of a server's pg_wal as it is now.</summary>

@@ -1,0 +1,105 @@
+/*
+ * archive_status.c
+ *	  What waits for this server's archiver, and what is to be said of it.
+ *
+ * Threading: the main thread of any process.  The archiver renames the files meanwhile.
+ *
+ * On failure: a directory that cannot be read is logged, and counts as empty.
+ */
+#include "shared/archive_status.h"
+
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "access/xlog_internal.h"
+#include "storage/fd.h"
+
+#define STATUS_DIR XLOGDIR "/archive_status"
+#define READY ".ready"
+#define MOST_FINDINGS 3
+
+/* The archiver tries again after that time. */
+#define OVERDUE_S 60
+
+/* The names of the files that wait, in the current memory context. */
+List *
+pgraft_list_ready_wal(void)
+{
+	DIR		   *dir = AllocateDir(STATUS_DIR);
+	struct dirent *entry;
+	List	   *names = NIL;
+
+	while ((entry = ReadDirExtended(dir, STATUS_DIR, LOG)) != NULL)
+	{
+		const char *suffix = strrchr(entry->d_name, '.');
+
+		if (suffix != NULL && strcmp(suffix, READY) == 0)
+			names = lappend(names, pnstrdup(entry->d_name, suffix - entry->d_name));
+	}
+	FreeDir(dir);
+	return names;
+}
+
+static int
+count_overdue(void)
+{
+	ListCell   *cell;
+	struct stat st;
+	int			count = 0;
+
+	foreach(cell, pgraft_list_ready_wal())
+		if (stat(psprintf(STATUS_DIR "/%s" READY, (char *) lfirst(cell)), &st) == 0 &&
+			time(NULL) - st.st_mtime > OVERDUE_S)
+			count++;
+	return count;
+}
+
+/* A standby keeps wal_keep_size, and can make up for no more than that. */
+static PgraftFinding
+judge_backlog(int overdue)
+{
+	bool		is_at_risk = RecoveryInProgress() ||
+		(int64) overdue * (wal_segment_size >> 20) >= wal_keep_size_mb;
+
+	return (PgraftFinding) {
+		.subject = "archive_mode",
+		.severity = is_at_risk ? "critical" : "warning",
+		.text = psprintf("%d WAL files have waited for this server's archiver for more than a minute%s", overdue,
+						 is_at_risk ? ": if this server is lost, the archive can have a gap" : ""),
+		.advice = "See this server's log for the error of the archiver. If the archive has these files already, set \"restore_command\", so that pgraft can see that."
+	};
+}
+
+/*
+ * The findings, in the current memory context; *count of them.
+ */
+PgraftFinding *
+pgraft_judge_archive(int32 *count)
+{
+	PgraftFinding *rows = palloc(MOST_FINDINGS * sizeof(PgraftFinding));
+	char	   *dropped = pgraft_in_data_dir(PGRAFT_DROPPED_FILE);
+	int			overdue;
+
+	*count = 0;
+	if (!pgraft_manage_replication || !XLogArchivingActive())
+		return rows;
+	overdue = count_overdue();
+	if (overdue > 0)
+		rows[(*count)++] = judge_backlog(overdue);
+	if (access(dropped, F_OK) == 0)
+		rows[(*count)++] = (PgraftFinding) {
+			.subject = "archive_mode",
+			.severity = "critical",
+			.text = "this server was rewound or copied before it had archived all its WAL: the archive can have a gap",
+			.advice = psprintf("%s lists the files. If the archive lacks one of them, make a new base backup. Then remove the list.", dropped)
+		};
+	if (recoveryRestoreCommand[0] == '\0' && access(pgraft_in_data_dir(PGRAFT_REFUSES_FILE), F_OK) == 0)
+		rows[(*count)++] = (PgraftFinding) {
+			.subject = "restore_command",
+			.severity = "warning",
+			.text = "\"archive_command\" fails for a file that the archive has already, and after a change of the primary that cannot be told from an outage",
+			.advice = "Set \"restore_command\" on all servers, or let \"archive_command\" succeed if the archive has an identical file."
+		};
+	return rows;
+}

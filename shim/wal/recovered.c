@@ -1,0 +1,109 @@
+/*
+ * recovered.c
+ *	  Knows data that comes from a recovery that somebody has ordered.
+ *
+ * Such data differs from the cluster's on purpose, and would be rewound like any that has
+ * diverged.  PostgreSQL removes recovery.signal when it is done, so a file beside it says
+ * so until the administrator removes that.  It is in the data directory because it
+ * describes the data: it goes with it, and a copy has it too.
+ *
+ * Why it is hard: a recovery leaves its target in the settings, where it does nothing on a
+ * primary.  Once that server or a copy of it is a standby, it would stop there or promote
+ * itself.  But a new target on a standby is an order.  So the target that a server has
+ * started with is remembered, and counts no more once its recovery is kept or discarded.
+ *
+ * Threading: the postmaster while it has no children; any process may ask.
+ *
+ * On failure: the server does not start, rather than lose what somebody has restored.
+ */
+#include "wal/wal.h"
+
+#include <unistd.h>
+
+#define USED_TARGET "pgraft.used_target"
+
+static char *
+describe_target(void)
+{
+	static const char *const names[] = {
+		"recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time",
+		"recovery_target_xid"
+	};
+
+	for (size_t i = 0; i < lengthof(names); i++)
+	{
+		const char *value = GetConfigOption(names[i], false, false);
+
+		if (value[0] != '\0')
+			return psprintf("%s = '%s'\n", names[i], value);
+	}
+	return "";
+}
+
+static bool
+is_new_target(const char *target)
+{
+	return target[0] != '\0' && strcmp(target, pgraft_read_small_file(USED_TARGET)) != 0;
+}
+
+static void
+write_or_stop(const char *path, const char *text)
+{
+	if (!pgraft_write_small_file(path, text))
+		ereport(FATAL, (errcode_for_file_access(), errmsg("pgraft: could not write file \"%s\": %m", path)));
+}
+
+bool
+pgraft_is_recovered(void)
+{
+	return pgraft_has_file(PGRAFT_RECOVERED_FILE);
+}
+
+/*
+ * At the server's start, before pgraft makes it a standby.
+ */
+void
+pgraft_note_recovery(void)
+{
+	char	   *target = describe_target();
+	bool		is_new = is_new_target(target);
+
+	if (!pgraft_manage_replication)
+		return;
+	if (pgraft_has_file("recovery.signal") || (is_new && pgraft_has_file("standby.signal")))
+		write_or_stop(PGRAFT_RECOVERED_FILE, target);
+	if (is_new)
+		write_or_stop(USED_TARGET, target);
+}
+
+/*
+ * Before each recovery.  A member follows the cluster's history to its end.
+ */
+void
+pgraft_ignore_used_target(void)
+{
+	if (!pgraft_manage_replication || pgraft_is_recovered())
+		return;
+	if (recoveryTarget != RECOVERY_TARGET_UNSET && pgraft_has_file("standby.signal"))
+		ereport(LOG,
+				(errmsg("pgraft: ignoring the recovery target that an earlier recovery has left in the settings"),
+				 errhint("To recover to the same target again, remove the file \"%s\" and restart.", USED_TARGET)));
+	recoveryTarget = RECOVERY_TARGET_UNSET;
+	recoveryTargetTimeLineGoal = RECOVERY_TARGET_TIMELINE_LATEST;
+}
+
+/*
+ * At each look at a primary, which may have started before it was managed.  One whose member
+ * has never been a part of a managed database is left alone anyway, or begins a new one.
+ */
+void
+pgraft_note_recovery_end(void)
+{
+	static bool is_noted = false;
+
+	if (!is_noted && is_new_target(describe_target()))
+		(void) pgraft_write_small_file(USED_TARGET, describe_target());
+	is_noted = true;
+	if (pgraft_is_recovered() && !pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
+		(void) unlink(PGRAFT_RECOVERED_FILE);
+}

@@ -1,0 +1,128 @@
+/*
+ * streams.c
+ *	  What a member's WAL receiver does before it streams.
+ *
+ * A standby that has diverged, or whose data somebody has recovered, must stream nothing:
+ * it would confirm commits that it cannot replay.
+ *
+ * A promoted server skips the numbers of foreign timelines in the archive.  PostgreSQL
+ * finds a timeline only if there are history files for all numbers below it, and those
+ * are not restored (archived_wal.c), so empty ones stand in for them.
+ *
+ * Threading: the postmaster installs it; it runs in the WAL receiver.
+ *
+ * On failure: an error ends the WAL receiver, and PostgreSQL starts another.
+ */
+#include "wal/wal.h"
+
+#include "access/timeline.h"
+#include "access/xlogarchive.h"
+#include "replication/walreceiver.h"
+
+#define STAND_IN "# pgraft: this timeline is not a part of the cluster's history\n"
+
+static WalReceiverFunctionsType receiver_functions;
+static walrcv_identify_system_fn next_identify_system;
+static walrcv_startstreaming_fn next_start_streaming;
+
+/* Of the server that this WAL receiver is connected to. */
+static TimeLineID primary_timeline;
+
+/* Whether WAL that was replayed on one timeline goes on after a later one has left that. */
+bool
+pgraft_is_past_fork(XLogRecPtr replayed, TimeLineID replayed_on, TimeLineID later)
+{
+	ListCell   *cell;
+
+	if (later <= replayed_on)
+		return false;
+	foreach(cell, readTimeLineHistory(later))
+	{
+		TimeLineHistoryEntry *entry = lfirst(cell);
+
+		if (entry->tli == replayed_on)
+			return replayed > entry->end;
+	}
+	return false;
+}
+
+/* The newest first, so that PostgreSQL never takes a stand-in for that. */
+static void
+fetch_histories(WalReceiverConn *connection, TimeLineID own)
+{
+	for (TimeLineID timeline = primary_timeline; timeline > own; timeline--)
+	{
+		char	   *name;
+		char	   *content = STAND_IN;
+		int			length = strlen(STAND_IN);
+		bool		is_real;
+
+		if (existsTimeLineHistory(timeline))
+			continue;
+		is_real = timeline == primary_timeline || tliInHistory(timeline, readTimeLineHistory(primary_timeline));
+		if (is_real)
+			walrcv_readtimelinehistoryfile(connection, timeline, &name, &content, &length);
+		writeTimeLineHistoryFile(timeline, content, length);
+		name = psprintf("%08X.history", timeline);
+		if (is_real && XLogArchivingAlways())
+			XLogArchiveNotify(name);
+		else
+			XLogArchiveForceDone(name);
+	}
+}
+
+/* A primary answers only while the epoch of this standby lasts. */
+static char *
+identify_system(WalReceiverConn *connection, TimeLineID *timeline)
+{
+	char	   *system_id = next_identify_system(connection, timeline);
+	TimeLineID	replayed_on;
+
+	primary_timeline = *timeline;
+	if (MyBackendType != B_WAL_RECEIVER || !pgraft_manage_replication || !pgraft_has_role() ||
+		strtoull(system_id, NULL, 10) != GetSystemIdentifier())
+		return system_id;
+	if (pgraft_is_recovered())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: this server follows no primary, because its data comes from a recovery that pgraft did not order"),
+				 errhint("See backup-and-recovery.md for how to keep or discard the data.")));
+	(void) GetXLogReplayRecPtr(&replayed_on);
+	fetch_histories(connection, Max(replayed_on, 1));
+	pgraft_open_archive();
+	return system_id;
+}
+
+/* Whatever timeline it asks for: its first answer says how far it has replayed. */
+static bool
+start_streaming(WalReceiverConn *connection, const WalRcvStreamOptions *options)
+{
+	TimeLineID	replayed_on;
+	XLogRecPtr	replayed = GetXLogReplayRecPtr(&replayed_on);
+
+	if (!options->logical && pgraft_has_role() &&
+		pgraft_is_past_fork(replayed, replayed_on, primary_timeline))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: this server has diverged, and cannot follow a primary on timeline %u",
+						primary_timeline),
+				 errdetail("It has replayed timeline %u up to %X/%X, past the point where the two part.",
+						   replayed_on, LSN_FORMAT_ARGS(replayed)),
+				 errhint("pgraft rewinds it. If that does not begin, see \"note\" in pgraft.cluster.")));
+	return next_start_streaming(connection, options);
+}
+
+/*
+ * In the postmaster: a WAL receiver that loaded its library itself would connect at once.
+ */
+void
+pgraft_check_streams(void)
+{
+	load_file("libpqwalreceiver", false);
+	receiver_functions = *WalReceiverFunctions;
+	next_identify_system = receiver_functions.walrcv_identify_system;
+	receiver_functions.walrcv_identify_system = identify_system;
+	next_start_streaming = receiver_functions.walrcv_startstreaming;
+	receiver_functions.walrcv_startstreaming = start_streaming;
+	WalReceiverFunctions = &receiver_functions;
+}

@@ -1,0 +1,331 @@
+/*
+ * unarchived_wal.c
+ *	  Leaves no gap in the WAL archive when the primary changes.
+ *
+ * With archive_mode = on only a primary archives, and a standby takes all that it has
+ * received for archived.  So both servers that may have the missing files offer them:
+ *
+ * - A former primary goes on archiving as a standby.  Its postmaster starts the archiver,
+ *   and its checkpointer keeps the files, as with archive_mode = always; all other
+ *   processes keep "on".  The files outlast a rewind or a copy as hard links.
+ * - A new primary marks all WAL that it has of earlier timelines as ready, because the
+ *   former one may never return.
+ *
+ * Why it is hard: so a file can be offered twice, many commands refuse one that exists,
+ * and PostgreSQL would try it for ever.  Such "inherited" files are listed for the script.
+ *
+ * Threading: the postmaster while it has no children, and the worker's main thread.
+ *
+ * On failure: a line in the log; what remains unarchived is a finding (archive_status.c).
+ */
+#include "wal/wal.h"
+
+#include <pthread.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "access/timeline.h"
+#include "access/xlog_internal.h"
+#include "access/xlogarchive.h"
+#include "common/file_perm.h"
+#include "postmaster/interrupt.h"
+#include "postmaster/pgarch.h"
+#include "shared/archive_status.h"
+#include "storage/fd.h"
+
+/* In data_dir, a name a line. */
+#define INHERITED "inherited"
+
+/* In the data directory, during a rewind or a copy. */
+#define KEPT "pgraft.unarchived"
+
+#define COUNT_MS 250
+
+/* After failures the archiver sleeps for a minute, and a rewind does not wait that long. */
+#define WAKE_MS 5000
+#define WAKE_FOR_MS 60000
+
+/*
+ * An inherited file that is refused counts as archived if it can be restored.  Without a
+ * restore_command it counts if this command is known to refuse what the archive has: a new
+ * primary tries that with its history file, right after the archive has taken it.
+ */
+const char *const pgraft_archive_script =
+	"archive; status=$?\n"
+	"if [ $status != 0 ] && [ $status -le 125 ] && grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/" INHERITED "\"; then\n"
+	"  if [ -n \"$3\" ]; then\n"
+	"    rm -f $3; restore && [ -f $3 ] && [ $(wc -c <$3) = $(wc -c <$2) ] && status=0; rm -f $3\n"
+	"  elif [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_REFUSES_FILE "\" ]; then status=0; fi\n"
+	"elif [ $status = 0 ] && [ -z \"$3\" ] && [ $1 != ${1%.history} ] && [ ! -e standby.signal ] &&\n"
+	"  [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_RECORD_FILE "\" ] && ! grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/" INHERITED "\"; then\n"
+	"  archive 2>/dev/null || touch \"$PGRAFT_MEMBER_DIR/" PGRAFT_REFUSES_FILE "\"\n"
+	"fi\n"
+	"exit $status";
+
+/* Whether this life of the server began as a standby with files to archive. */
+static bool has_leftovers = false;
+
+/* Shared by all children: the checkpointer knows whether it must keep files. */
+static volatile bool *is_checkpointer_told = NULL;
+
+static bool
+is_archiving(void)
+{
+	return pgraft_manage_replication && pgraft_archive_mode() == ARCHIVE_MODE_ON;
+}
+
+static void
+write_list(const char *name, const char *before, List *files)
+{
+	StringInfoData text;
+	ListCell   *cell;
+
+	initStringInfo(&text);
+	appendStringInfoString(&text, before);
+	foreach(cell, files)
+		appendStringInfo(&text, "%s\n", (char *) lfirst(cell));
+	if (!pgraft_write_small_file(pgraft_in_data_dir(name), text.data))
+		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", pgraft_in_data_dir(name))));
+}
+
+static void
+mark_ready(const char *name)
+{
+	char		done[MAXPGPATH];
+	char		ready[MAXPGPATH];
+
+	StatusFilePath(done, name, ".done");
+	StatusFilePath(ready, name, ".ready");
+	(void) unlink(done);
+	if (!pgraft_has_file(ready))
+		XLogArchiveNotify(name);
+}
+
+/* A child does not know yet what it will be.  The checkpointer reloads before it removes WAL. */
+static void
+after_fork(void)
+{
+	XLogArchiveMode = pgraft_archive_mode();
+	if (has_leftovers && !*is_checkpointer_told)
+		ConfigReloadPending = true;
+}
+
+/*
+ * At each reload, in every process.
+ */
+void
+pgraft_keep_leftovers(void)
+{
+	if (!has_leftovers || MyBackendType != B_CHECKPOINTER)
+		return;
+	XLogArchiveMode = pgraft_list_ready_wal() != NIL ? ARCHIVE_MODE_ALWAYS : ARCHIVE_MODE_ON;
+	*is_checkpointer_told = true;
+}
+
+/*
+ * When this server is the primary no more: from now on its successor offers the same files.
+ */
+void
+pgraft_share_leftovers(void)
+{
+	List	   *ready = is_archiving() ? pgraft_list_ready_wal() : NIL;
+
+	(void) unlink(pgraft_in_data_dir(PGRAFT_REFUSES_FILE));
+	if (ready != NIL)
+		write_list(INHERITED, "", ready);
+}
+
+/*
+ * Before a rewind or a copy.  What has diverged belongs in no archive.
+ */
+void
+pgraft_set_unarchived_aside(void)
+{
+	ListCell   *cell;
+	List	   *dropped = NIL;
+
+	foreach(cell, is_archiving() ? pgraft_list_ready_wal() : NIL)
+	{
+		char	   *name = lfirst(cell);
+
+		if (!pgraft_is_of_ended_timeline(name))
+			continue;
+		(void) mkdir(KEPT, pg_dir_create_mode);
+		if (link(psprintf(XLOGDIR "/%s", name), psprintf(KEPT "/%s", name)) != 0 &&
+			errno != EEXIST && errno != ENOENT)
+			dropped = lappend(dropped, name);
+	}
+	if (dropped != NIL)
+		write_list(PGRAFT_DROPPED_FILE, pgraft_read_small_file(pgraft_in_data_dir(PGRAFT_DROPPED_FILE)), dropped);
+}
+
+static void
+take_back_unarchived(void)
+{
+	DIR		   *dir = AllocateDir(KEPT);
+	struct dirent *entry;
+
+	while (dir != NULL && (entry = ReadDirExtended(dir, KEPT, LOG)) != NULL)
+	{
+		char	   *kept = psprintf(KEPT "/%s", entry->d_name);
+
+		if (entry->d_name[0] == '.' ||
+			(link(kept, psprintf(XLOGDIR "/%s", entry->d_name)) != 0 && errno != EEXIST))
+			continue;
+		mark_ready(entry->d_name);
+		(void) unlink(kept);
+	}
+	FreeDir(dir);
+	(void) rmdir(KEPT);
+}
+
+/*
+ * Before each recovery.  What is ready in a copy, also one of pg_rewind's, is the business of
+ * the server that it comes from: if this one came first, that one's command might refuse it.
+ */
+void
+pgraft_prepare_archiver(void)
+{
+	const char *own = pgraft_read_small_file(pgraft_in_data_dir(INHERITED));
+	ListCell   *cell;
+
+	has_leftovers = false;
+	XLogArchiveMode = pgraft_archive_mode();
+	if (!is_archiving() || !pgraft_has_role() || !pgraft_has_file("standby.signal") || pgraft_is_recovered())
+		return;
+	if (pgraft_has_file("backup_label") || pgraft_pack_role(pgraft_role) == 0)
+		foreach(cell, pgraft_list_ready_wal())
+			if (strstr(own, lfirst(cell)) == NULL)
+				XLogArchiveForceDone(lfirst(cell));
+
+	/* A data_dir that the core has not set up must stay empty. */
+	if (!pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
+		return;
+	take_back_unarchived();
+	pgraft_share_leftovers();
+	if (pgraft_list_ready_wal() == NIL)
+		return;
+	if (is_checkpointer_told == NULL)
+	{
+		is_checkpointer_told = mmap(NULL, sizeof(bool), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+		if (is_checkpointer_told == MAP_FAILED || pthread_atfork(NULL, NULL, after_fork) != 0)
+			ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("pgraft: out of memory")));
+	}
+	*is_checkpointer_told = false;
+	has_leftovers = true;
+	XLogArchiveMode = ARCHIVE_MODE_ALWAYS;
+}
+
+/* Whole ones: of the segment in which a timeline ends, the next timeline has a copy. */
+static List *
+list_earlier_segments(List *history, TimeLineID own)
+{
+	DIR		   *dir = AllocateDir(XLOGDIR);
+	struct dirent *entry;
+	List	   *names = NIL;
+
+	while ((entry = ReadDirExtended(dir, XLOGDIR, LOG)) != NULL)
+	{
+		TimeLineID	timeline;
+		XLogSegNo	segment;
+
+		if (!IsXLogFileName(entry->d_name))
+			continue;
+		XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
+		if (timeline != own && timeline == tliOfPointInHistory((segment + 1) * wal_segment_size - 1, history))
+			names = lappend(names, pstrdup(entry->d_name));
+	}
+	FreeDir(dir);
+	return names;
+}
+
+static List *
+list_earlier_histories(List *history, TimeLineID own)
+{
+	ListCell   *cell;
+	List	   *names = NIL;
+
+	foreach(cell, history)
+	{
+		TimeLineID	timeline = ((TimeLineHistoryEntry *) lfirst(cell))->tli;
+
+		if (timeline != own && pgraft_has_file(psprintf(XLOGDIR "/%08X.history", timeline)))
+			names = lappend(names, psprintf("%08X.history", timeline));
+	}
+	return names;
+}
+
+static void
+offer(List *names)
+{
+	ListCell   *cell;
+
+	foreach(cell, names)
+		mark_ready(lfirst(cell));
+}
+
+/*
+ * At each look at a primary; it does its work once after a promotion.  Earlier history files
+ * would be archived before its own, by which the script learns what a failure means.
+ */
+void
+pgraft_inherit_wal(TimeLineID own)
+{
+	static TimeLineID offered_on = 0;
+	char	   *promoted = pgraft_in_data_dir(PGRAFT_PROMOTED_FILE);
+
+	if (!pgraft_has_file(promoted))
+		return;
+	if (is_archiving() && offered_on != own)
+	{
+		List	   *history = readTimeLineHistory(own);
+		List	   *segments = list_earlier_segments(history, own);
+		char	   *before = pgraft_read_small_file(pgraft_in_data_dir(INHERITED));
+
+		/* Its own leftovers may be among what waits. */
+		write_list(INHERITED, has_leftovers ? before : "",
+				   list_concat(list_earlier_histories(history, own), segments));
+		offer(segments);
+		offered_on = own;
+	}
+	if (is_archiving() && XLogArchiveIsReady(psprintf("%08X.history", own)))
+		return;
+	if (is_archiving())
+		offer(list_earlier_histories(readTimeLineHistory(own), own));
+	(void) unlink(promoted);
+}
+
+/*
+ * How many files wait for an archiver that runs.  "role" is the one in force.
+ */
+int32
+pgraft_count_unarchived(bool is_primary, uint64 role)
+{
+	static int32 count = 0;
+	static uint64 last_role = 0;
+	static int64 counted_ms = 0;
+	static int64 woken_ms = 0;
+	static int64 role_since_ms = 0;
+	int64		now_ms = pgraft_boot_ms();
+	int32		before = count;
+
+	if (!XLogArchivingActive() || !(is_primary || has_leftovers || XLogArchivingAlways()))
+		return 0;
+	if (now_ms - counted_ms < COUNT_MS)
+		return count;
+	counted_ms = now_ms;
+	count = list_length(pgraft_list_ready_wal());
+	role_since_ms = role != last_role ? now_ms : role_since_ms;
+	last_role = role;
+	if (count > 0 && now_ms - role_since_ms < WAKE_FOR_MS && now_ms - woken_ms >= WAKE_MS)
+	{
+		woken_ms = now_ms;
+		PgArchWakeup();
+	}
+
+	/* The checkpointer would mark every file without a status as ready. */
+	if (has_leftovers && !is_primary && before > 0 && count == 0)
+		(void) kill(PostmasterPid, SIGHUP);
+	return count;
+}

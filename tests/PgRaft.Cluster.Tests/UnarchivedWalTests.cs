@@ -1,0 +1,125 @@
+// The archive is behind when the primary changes. Its command refuses a file that exists, as the
+// example in PostgreSQL's manual does, and fails on a server that has the file "outage".
+using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
+
+namespace PgRaft.Cluster.Tests;
+
+[Trait("Category", "slow")]
+public sealed class UnarchivedWalTests : ServerTest
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
+
+    private readonly WalArchive _archive = new();
+
+    [Theory]
+    [Trait("Category", "versions")]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Neither_a_switchover_nor_a_lost_primary_leaves_a_gap(bool canRestore)
+    {
+        var cluster = await StartAsync(canRestore);
+        var (first, second, third) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
+        string[] waiting = await FillAsync(first, segments: 2);
+        await second.ExecuteAsync("SELECT pgraft_switchover(2)");
+        await cluster.SettledAsync();
+
+        // More than wal_keep_size, so that a standby's restartpoint would remove them.
+        string[] later = await FillAsync(second, segments: 3);
+        await second.ExecuteAsync("CHECKPOINT");
+        string end = await second.ScalarAsync<string>("SELECT pg_current_wal_lsn()::text");
+        await Poll.UntilAsync(
+            "the checkpoint is replayed",
+            () => first.ScalarAsync<bool>("SELECT pg_last_wal_replay_lsn() >= $1::pg_lsn", end));
+        await first.ExecuteAsync("CHECKPOINT");
+        File.Delete(OutageOf(first));
+        await ArchivedAsync(waiting);
+        Assert.Equal("on", await first.ScalarAsync<string>("SHOW archive_mode"));
+
+        // The new primary offers them too, and must get past the refusal.
+        File.Delete(OutageOf(second));
+        await ArchivedAsync(later);
+
+        await File.WriteAllTextAsync(OutageOf(second), "", TestContext.Current.CancellationToken);
+        File.Delete(OutageOf(third));
+        waiting = await FillAsync(second, segments: 1);
+        await cluster.FollowedAsync(second);
+        await second.KillAsync();
+        await ArchivedAsync([.. waiting, .. await FillAsync(await cluster.PrimaryAsync(), 1)]);
+    }
+
+    [Fact]
+    public async Task What_waits_on_a_former_primary_outlasts_its_rewind()
+    {
+        var cluster = await StartAsync(canRestore: true);
+        var old = cluster.Servers[1];
+        string[] waiting = await FillAsync(old, segments: 2);
+        await old.ExecuteAsync("INSERT INTO probe VALUES (1)");
+        await cluster.FollowedAsync(old);
+        await old.KillAsync();
+        var next = await cluster.PrimaryAsync();
+
+        // From now on only the former primary has them.
+        foreach (string name in waiting)
+        {
+            string status = Path.Combine(next.DataDirectory, "pg_wal", "archive_status", name);
+            await Poll.UntilAsync($"{name} is inherited", () => File.Exists($"{status}.ready"));
+            File.Delete($"{status}.ready");
+            File.Delete(Path.Combine(next.DataDirectory, "pg_wal", name));
+        }
+
+        // It writes a checkpoint of its own, and has diverged then.
+        await old.TryStartAsync();
+        await cluster.SettledAsync(Patience);
+        File.Delete(OutageOf(old));
+
+        await ArchivedAsync(waiting);
+        Assert.Contains("making this server a standby", old.Log(), StringComparison.Ordinal);
+    }
+
+    private static string OutageOf(TestServer server) =>
+        Path.Combine(Path.GetDirectoryName(server.DataDirectory)!, "outage");
+
+    private static async Task<string[]> FillAsync(TestServer primary, int segments)
+    {
+        string[] names = new string[segments];
+        for (int i = 0; i < segments; i++)
+        {
+            await primary.ExecuteAsync("INSERT INTO probe VALUES (1)");
+            names[i] = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
+        }
+
+        return names;
+    }
+
+    private Task ArchivedAsync(string[] names) => Poll.UntilAsync(
+        $"the archive has {string.Join(", ", names)}",
+        () => names.All(name => File.Exists(Path.Combine(_archive.Location, name))),
+        Patience);
+
+    // No server can archive when it returns.
+    private async Task<ManagedCluster> StartAsync(bool canRestore)
+    {
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
+        {
+            _archive.Configure(server);
+            server.Settings["archive_command"] =
+                $"'test ! -e {OutageOf(server)} -a ! -e {_archive.Location}/%f && "
+                + server.Settings["archive_command"][1..];
+            server.Settings["min_wal_size"] = server.Settings["max_wal_size"] = "32MB";
+            if (!canRestore)
+            {
+                server.Settings.Remove("restore_command");
+            }
+        });
+        Keep(cluster.Servers);
+        await ArchivedAsync(await FillAsync(cluster.Servers[1], segments: 1));
+        foreach (var server in cluster.Servers.Servers)
+        {
+            await File.WriteAllTextAsync(
+                OutageOf(server), "", TestContext.Current.CancellationToken);
+        }
+
+        return cluster;
+    }
+}
