@@ -1,7 +1,7 @@
 // The damage done to log files is where it is said to be. Threading: none.
 
 using System.Buffers.Binary;
-using PgRaft.Chaos.Faults;
+using PgRaft.Harness;
 
 namespace PgRaft.Chaos.Tests;
 

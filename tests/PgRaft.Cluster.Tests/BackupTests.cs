@@ -6,7 +6,6 @@
 
 using Npgsql;
 using PgRaft.Cluster.Tests.Harness;
-using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 

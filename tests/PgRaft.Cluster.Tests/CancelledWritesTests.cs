@@ -14,9 +14,6 @@ public sealed class CancelledWritesTests : ServerTest, IClassFixture<NoQuorumTes
 {
     private const string Cancel = "pg_cancel_backend";
 
-    // The statement's 300 ms are part of it where they end the call.
-    private static readonly TimeSpan Promptly = TimeSpan.FromSeconds(5);
-
     private readonly TestServer _server;
 
     public CancelledWritesTests(NoQuorumTests.Remnant remnant)
@@ -74,8 +71,7 @@ public sealed class CancelledWritesTests : ServerTest, IClassFixture<NoQuorumTes
         await using var connection = await _server.OpenAsync();
         await connection.ExecuteAsync("SET pgraft.request_timeout = '60s'");
 
-        var error = await Backends.EndedAsync(
-            _server, connection, $"SELECT {call}", means, Promptly);
+        var error = await Backends.EndedAsync(_server, connection, $"SELECT {call}", means);
 
         Assert.Equal("57014", error.SqlState);
         await connection.ExecuteAsync("RESET statement_timeout");

@@ -164,7 +164,7 @@ public sealed class CopiedDirectoryTests : ServerTest
             await Handover.UntilAsync(cluster, other);
         }
 
-        await MemberReplacement.RunAsync(cluster, member);
+        await DocumentedReplacement.RunAsync(cluster, member);
         Assert.Empty(await load.LostOnAsync(member, "linearizable"));
     }
 

@@ -28,9 +28,9 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
     {
         await RefusedAsync(server =>
         {
-            var record = LogFiles.FirstRecord(server);
-            LogFiles.Flip(record.Path, record.Offset + record.Bytes - 1);
-            return At(record.Path, record.Offset);
+            var log = LogFile.NewestOf(server);
+            LogFile.Flip(log.Path, log.EndOf(log.Records[0]) - 1);
+            return At(log.Path, log.Records[0]);
         });
     }
 
@@ -39,9 +39,9 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
     {
         await RefusedAsync(server =>
         {
-            var record = LogFiles.LastRecord(server);
-            LogFiles.Flip(record.Path, record.Offset + record.Bytes - 1);
-            return At(record.Path, record.Offset);
+            var log = LogFile.NewestOf(server);
+            LogFile.Flip(log.Path, log.EndOf(log.Records[^1]) - 1);
+            return At(log.Path, log.Records[^1]);
         });
     }
 
@@ -50,9 +50,9 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
     {
         await RefusedAsync(server =>
         {
-            var record = LogFiles.LastRecord(server);
-            LogFiles.Truncate(record.Path, record.Offset + LogFiles.SectorBytes);
-            return At(record.Path, null);
+            var log = LogFile.NewestOf(server);
+            LogFile.Truncate(log.Path, log.Records[^1] + LogFile.SectorBytes);
+            return At(log.Path, null);
         });
     }
 
@@ -62,7 +62,7 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
     {
         await RefusedAsync(server =>
         {
-            var newest = LogFiles.LastRecord(server).Path;
+            var newest = LogFile.NewestOf(server).Path;
             File.Delete(newest);
             return At(newest, 0);
         });
@@ -74,7 +74,7 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
         await RefusedAsync(server =>
         {
             var snapshot = SnapshotOf(server);
-            LogFiles.Flip(snapshot, new FileInfo(snapshot).Length / 2);
+            LogFile.Flip(snapshot, new FileInfo(snapshot).Length / 2);
             return At(snapshot, null);
         });
     }
@@ -85,7 +85,7 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
         await RefusedAsync(server =>
         {
             var snapshot = SnapshotOf(server);
-            LogFiles.Truncate(snapshot, new FileInfo(snapshot).Length / 2);
+            LogFile.Truncate(snapshot, new FileInfo(snapshot).Length / 2);
             return At(snapshot, null);
         });
     }
@@ -100,7 +100,7 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
             server =>
             {
                 var path = Path.Combine(server.PgraftDirectory, name);
-                LogFiles.Flip(path, offset);
+                LogFile.Flip(path, offset);
                 return At(path, null);
             },
             name);
@@ -119,7 +119,7 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
             server =>
             {
                 var path = Path.Combine(server.PgraftDirectory, name);
-                LogFiles.Truncate(path, length);
+                LogFile.Truncate(path, length);
                 return At(path, null);
             },
             name);
@@ -129,7 +129,7 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
     public async Task A_torn_tail_is_cut_off_and_fetched_again()
     {
         var server = await StoppedFollowerAsync();
-        LogFiles.Tear(LogFiles.LastRecord(server));
+        LogFile.NewestOf(server).TearLastRecord();
 
         await server.StartAsync();
 
@@ -179,7 +179,7 @@ public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTest
         var leader = _cluster.Servers.First(s => s != server);
         await TestCluster.FirstWriteAsync(leader, "while damaged");
 
-        await MemberReplacement.RunAsync(_cluster, server);
+        await DocumentedReplacement.RunAsync(_cluster, server);
         Assert.Equal(Tail, await server.GetAsync("tail", "local"));
     }
 

@@ -16,13 +16,13 @@ public sealed class DamagedFoundingTests : ServerTest
     [Fact]
     public Task A_flipped_bit()
     {
-        return RefusedAsync(path => LogFiles.Flip(path, MagicBytes + 3));
+        return RefusedAsync(path => LogFile.Flip(path, MagicBytes + 3));
     }
 
     [Fact]
     public Task A_file_that_was_cut_off()
     {
-        return RefusedAsync(path => LogFiles.Truncate(path, MagicBytes + 3));
+        return RefusedAsync(path => LogFile.Truncate(path, MagicBytes + 3));
     }
 
     private async Task RefusedAsync(Action<string> damage)
@@ -43,7 +43,7 @@ public sealed class DamagedFoundingTests : ServerTest
 
         // The page says so, too.
         member.Settings.Remove("pgraft.initial_cluster");
-        await MemberReplacement.RunAsync(cluster, member);
+        await DocumentedReplacement.RunAsync(cluster, member);
         Assert.Equal("damage", await member.GetAsync("before", "local"));
     }
 }

@@ -3,7 +3,6 @@
 //
 // Threading: the tests share one cluster and run one after the other.
 
-using System.Diagnostics;
 using System.Globalization;
 using Npgsql;
 using PgRaft.Cluster.Tests.Harness;
@@ -83,10 +82,9 @@ public sealed class ExactlyOnceTests : ServerTest, IClassFixture<SharedCluster>
         await connection.ExecuteAsync("SET statement_timeout = '300ms'");
         await using (await Freezer.ProcessesAsync(frozen.WorkerPid))
         {
-            var clock = Stopwatch.StartNew();
             var error = await Assert.ThrowsAsync<PostgresException>(
-                () => connection.ExecuteAsync("SELECT pgraft_kv_put('left', 'after')"));
-            Assert.True(clock.Elapsed < TimeSpan.FromSeconds(15), $"{clock.Elapsed}");
+                () => connection.ExecuteAsync("SELECT pgraft_kv_put('left', 'after')"))
+                .InTimeAsync();
             Assert.Equal("57014", error.SqlState);
             Assert.Contains("its outcome is unknown", error.Where, StringComparison.Ordinal);
             Assert.Equal(1, await connection.ScalarAsync<int>("SELECT 1"));

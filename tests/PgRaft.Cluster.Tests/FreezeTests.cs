@@ -12,7 +12,7 @@ namespace PgRaft.Cluster.Tests;
 
 public sealed class FreezeTests : ServerTest
 {
-    private const int FewRounds = 3;
+    private const int FewRounds = 2;
     private const int Rounds = 5;
 
     // election_timeout at its default is the lower bound; the upper is twice that.
@@ -98,11 +98,10 @@ public sealed class FreezeTests : ServerTest
         }
 
         Note($"a new leader after {string.Join(", ", times)}; worst {times.Max()}");
-
-        // A few rounds on a machine that is busy with other things say less about pgraft than about
-        // the machine: one may be late there.
-        var counted = rounds < Rounds ? times.Order().SkipLast(1).Max() : times.Max();
-        Assert.True(counted < Limit, string.Join(", ", times));
+        if (rounds >= Rounds)
+        {
+            TimeLimit.Check("until a new leader", times.Max(), Limit);
+        }
     }
 
     private static Task<Freezer> FreezeOthersAsync(

@@ -43,6 +43,7 @@ public sealed class GeographyTests : ServerTest
     };
 
     [Theory]
+    [Trait("Category", "timed")]
     [MemberData(nameof(Distances))]
     public async Task A_steady_load_over_a_distance_sees_no_election(
         int oneWayMs, int electionTimeoutMs)
@@ -103,20 +104,24 @@ public sealed class GeographyTests : ServerTest
         var log = LogLines.Since(cluster.Servers);
         var before = await Standing.OfAsync(cluster);
         await using var pulse = new Pulse();
-        await using var puts = new SteadyPuts(cluster.Servers, WritersPerServer, Period);
-        await puts.RunAsync(duration);
+        await using var puts = new WriteLoad(
+            cluster.Servers, WritersPerServer, Period, keysPerWriter: 100);
+        var clock = Stopwatch.StartNew();
+        await Poll.UntilAsync(
+            $"{duration} of load", () => clock.Elapsed >= duration || puts.Failures.Count > 0,
+            duration + Poll.DefaultDeadline);
         await puts.StopAsync();
         await cluster.AgreedStateAsync();
         var after = await Standing.OfAsync(cluster);
 
         Note($"{Name(distance)}, {duration}: {after.Elections - before.Elections} elections, "
-            + $"{puts.Count} puts, {puts.Failures.Count} failed; {distant.Lost} of "
+            + $"{puts.Acknowledged} puts, {puts.Failures.Count} failed; {distant.Lost} of "
             + $"{distant.Sent} segments lost; "
             + $"longest pause of the machine {Seconds(pulse.LongestPause)}; "
             + $"snapshots at {string.Join(", ", after.Snapshots)}");
-        Note($"  all: {puts.Of(_ => true)}");
-        Note($"  on the leader: {puts.Of(id => id == leader.NodeId)}");
-        Note($"  on followers: {puts.Of(id => id != leader.NodeId)}");
+        Note($"  all: {puts.Latencies()}");
+        Note($"  on the leader: {puts.Latencies(isNode: id => id == leader.NodeId)}");
+        Note($"  on followers: {puts.Latencies(isNode: id => id != leader.NodeId)}");
         Assert.Empty(puts.Failures);
         Assert.Equal(before.Members, after.Members);
         Assert.Equal(before.Elections, after.Elections);
@@ -132,11 +137,11 @@ public sealed class GeographyTests : ServerTest
 
     // No put is faster than the way: to a follower and back, and if it is a follower's, to the
     // leader and back as well.
-    private static void IsInEffect(Distance distance, SteadyPuts puts, TestServer leader)
+    private static void IsInEffect(Distance distance, WriteLoad puts, TestServer leader)
     {
         var roundTripMs = distance.RoundTrip.TotalMilliseconds;
-        AtLeast(roundTripMs, puts.Of(id => id == leader.NodeId));
-        AtLeast(roundTripMs * 2, puts.Of(id => id != leader.NodeId));
+        AtLeast(roundTripMs, puts.Latencies(isNode: id => id == leader.NodeId));
+        AtLeast(roundTripMs * 2, puts.Latencies(isNode: id => id != leader.NodeId));
 
         static void AtLeast(double leastMs, Latencies found) => Assert.True(
             found.ShortestMs >= leastMs, $"{found.ShortestMs} ms, and the way takes {leastMs} ms");
@@ -173,9 +178,8 @@ public sealed class GeographyTests : ServerTest
         }
 
         times.Sort();
-        Note($"{Name(distance)}, failover: {string.Join(", ", times.Select(Seconds))}; "
-            + $"at most {Seconds(Limit(distance, Rounds))}");
-        Assert.True(times[^1] < Limit(distance, Rounds), Seconds(times[^1]));
+        Note($"{Name(distance)}, failover: {string.Join(", ", times.Select(Seconds))}");
+        TimeLimit.Check("longest failover", times[^1], Limit(distance, Rounds));
     }
 
     // A round of election is the random timeout, at most twice the setting, and the question who

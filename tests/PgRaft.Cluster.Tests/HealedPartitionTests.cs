@@ -17,9 +17,11 @@ public sealed class HealedPartitionTests : ServerTest
     // What is sent again after 0.2, 0.4, 0.8 s and so on has been sent 13 s after its first time,
     // and is next after 25.
     private static readonly TimeSpan Cut = TimeSpan.FromSeconds(14);
+    private static readonly TimeSpan BeforeTcpTriesAgain = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Soon = TimeSpan.FromSeconds(5);
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_member_that_was_cut_off_writes_again_soon()
     {
         var network = await HostNetwork.CreateAsync(Size);
@@ -41,9 +43,9 @@ public sealed class HealedPartitionTests : ServerTest
         await network.RunOnAsync(leader.NodeId, "iptables -F");
         await network.RunOnAsync(follower.NodeId, "iptables -F");
         clock.Restart();
-        await TestCluster.FirstWriteAsync(follower, "after");
-        Note($"written {clock.Elapsed.TotalSeconds:F1} s after the cut was over");
-        Assert.True(clock.Elapsed < Soon, $"{clock.Elapsed}");
+        await TestCluster.FirstWriteAsync(follower, "after").WaitAsync(
+            BeforeTcpTriesAgain, TestContext.Current.CancellationToken);
+        TimeLimit.Check("from the end of the cut to a write", clock.Elapsed, Soon);
     }
 
     private static string Swallow(TestServer sender) =>

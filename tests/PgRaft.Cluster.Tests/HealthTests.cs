@@ -90,23 +90,22 @@ public sealed partial class HealthTests : ServerTest
     // The claim of a follower rests on its leader, which steps down when it is cut off: two of five
     // do not go on saying that there is a majority.
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_follower_beside_a_leader_without_majority_does_not_say_yes_for_long()
     {
         var cluster = await NewClusterAsync(5, Founding.AddNode);
         var leader = await cluster.LeaderAsync();
         var follower = await cluster.FollowerAsync();
-        var clock = Stopwatch.StartNew();
         await Task.WhenAll(cluster.Servers.Where(s => s != leader && s != follower)
             .Select(s => s.KillAsync()));
-        var killed = clock.Elapsed;
+        var clock = Stopwatch.StartNew();
 
         await Poll.UntilAsync(
             "no majority any more",
             () => follower.ScalarAsync<bool>("SELECT quorum IS NOT TRUE FROM pgraft.health"),
             isOver => isOver);
 
-        Note($"said no more {(clock.Elapsed - killed).TotalMilliseconds:F0} ms after the kill");
-        Assert.True(clock.Elapsed - killed < TimeSpan.FromSeconds(10), $"{clock.Elapsed}");
+        TimeLimit.Check("until it says no", clock.Elapsed, TimeSpan.FromSeconds(10));
         await SaysAsync(follower, Health, "f|f|0|false|2|5|RUNNING|-");
     }
 
@@ -150,9 +149,8 @@ public sealed partial class HealthTests : ServerTest
             await Poll.UntilAsync(
                 "its lease has run out",
                 async () => !await connection.ScalarAsync<bool>("SELECT pgraft_is_leader()"));
-            var clock = Stopwatch.StartNew();
-            var said = await connection.ScalarAsync<string>(Health);
-            Assert.True(clock.Elapsed < TimeSpan.FromSeconds(10), $"took {clock.Elapsed}");
+            await connection.ExecuteAsync("SET pgraft.request_timeout = '60s'");
+            var said = await connection.ScalarAsync<string>(Health).InTimeAsync();
             Assert.Equal("f|f|0|unknown|-|3|RUNNING|-", said);
         }
     }

@@ -139,6 +139,7 @@ public sealed class HostRulesTests : ServerTest
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task Failed_starts_are_spaced_out_and_a_reload_tries_at_once()
     {
         var bin = await OtherCore.MakeAsync(core => Task.CompletedTask);
@@ -147,22 +148,19 @@ public sealed class HostRulesTests : ServerTest
 
         // The second start comes with the worker, the third is held, and so would be the fourth.
         var failures = await FailuresAsync(server, 3);
-        Assert.InRange(failures[1] - failures[0], RestartTime / 2, RestartTime + Slack);
-        Assert.InRange(
-            failures[2] - failures[1],
-            FirstHold + (RestartTime / 2),
-            FirstHold + RestartTime + Slack);
+        IsAbout(failures[1] - failures[0], RestartTime);
+        IsAbout(failures[2] - failures[1], FirstHold + RestartTime);
 
         await Poll.UntilAsync("the fourth worker waits", () => server.WorkerPid != 0);
         await server.ReloadAsync();
         failures = await FailuresAsync(server, 4);
-        Assert.InRange(failures[3] - failures[2], TimeSpan.Zero, RestartTime + Slack);
+        IsNotHeld(failures[3] - failures[2]);
 
         // A reload while there is no worker counts for the next one.
         await Poll.UntilAsync("the worker is gone", () => server.WorkerPid == 0);
         await server.ReloadAsync();
         failures = await FailuresAsync(server, 5);
-        Assert.InRange(failures[4] - failures[3], TimeSpan.Zero, RestartTime + Slack);
+        IsNotHeld(failures[4] - failures[3]);
     }
 
     [Theory]
@@ -216,6 +214,7 @@ public sealed class HostRulesTests : ServerTest
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_core_that_does_not_stop_is_left_after_five_seconds()
     {
         var server = await HostileServerAsync();
@@ -224,7 +223,8 @@ public sealed class HostRulesTests : ServerTest
         var clock = Stopwatch.StartNew();
         await server.StopAsync();
 
-        Assert.InRange(clock.Elapsed, StopLimit, StopLimit + Slack);
+        Assert.True(clock.Elapsed >= StopLimit, $"{clock.Elapsed}");
+        TimeLimit.Check("the stop", clock.Elapsed, StopLimit + Slack);
         Assert.Contains(
             "the core did not stop within 5000 ms", server.Log(), StringComparison.Ordinal);
     }
@@ -236,6 +236,19 @@ public sealed class HostRulesTests : ServerTest
         var server = await NewServerAsync(binDirectory: bin);
         await server.StartNewAsync("RUNNING");
         return server;
+    }
+
+    private static void IsAbout(TimeSpan pause, TimeSpan expected)
+    {
+        Assert.True(pause >= expected - (RestartTime / 2), $"{pause}");
+        TimeLimit.Check("between two starts", pause, expected + Slack);
+    }
+
+    // Each hold is twice the one before.
+    private static void IsNotHeld(TimeSpan pause)
+    {
+        Assert.True(pause < 2 * FirstHold, $"{pause}");
+        TimeLimit.Check("between two starts", pause, RestartTime + Slack);
     }
 
     // When the worker failed, by the log's own times.

@@ -20,6 +20,7 @@ public sealed class HungDiskTests : ServerTest
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_leader_whose_disk_hangs_is_replaced_and_comes_back()
     {
         var preload = await Preload.CreateAsync();
@@ -33,10 +34,9 @@ public sealed class HungDiskTests : ServerTest
 
         preload.HangSyncs(true);
         var takeover = await Takeover.AwaitAsync(cluster, leader, Stopwatch.StartNew());
-        await GoesOnAsync(load);
+        await load.GoesOnAsync(SomeWrites, Patience);
         takeover.ComesAfter(await sampling);
-        Note($"another leader after {takeover.Took}");
-        Assert.True(takeover.Took < TakeoverLimit, $"{takeover.Took}");
+        TimeLimit.Check("until another leads", takeover.Took, TakeoverLimit);
         Assert.False(await leader.ScalarAsync<bool>("SELECT pgraft_is_leader()"));
 
         preload.HangSyncs(false);
@@ -105,21 +105,14 @@ public sealed class HungDiskTests : ServerTest
         var term = await cluster[2].ScalarAsync<long>("SELECT pgraft_get_term()");
         await using var load = await WriteLoad.StartAsync([cluster[2], cluster[3]]);
         preload.HangSyncs(true);
-        await GoesOnAsync(load);
-        await GoesOnAsync(load);
+        await load.GoesOnAsync(SomeWrites, Patience);
+        await load.GoesOnAsync(SomeWrites, Patience);
 
         preload.HangSyncs(false);
         await load.StopAsync();
         await cluster.AgreedStateAsync();
         Assert.Empty(await load.LostOnAsync(cluster[1], "local"));
         Assert.Equal(term, await cluster[2].ScalarAsync<long>("SELECT pgraft_get_term()"));
-    }
-
-    private static Task GoesOnAsync(WriteLoad load)
-    {
-        var before = load.Acknowledged;
-        return Poll.UntilAsync(
-            "writes go on", () => load.Acknowledged > before + SomeWrites, Patience);
     }
 
     // Node 1 has it.

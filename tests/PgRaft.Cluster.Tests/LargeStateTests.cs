@@ -26,6 +26,7 @@ public sealed class LargeStateTests : ServerTest
     private const int SmallKeys = 11_000;
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task Members_join_by_snapshot_while_the_leader_serves()
     {
         await JoinsAsync(SmallKeys, SmallStateValueBytes, 800, SchedulingMs);
@@ -54,10 +55,10 @@ public sealed class LargeStateTests : ServerTest
             await SnapshotOfAllAsync(server);
         }
 
-        await using (var puts = new TimedPuts(leader, Writers))
+        await using (var puts = new WriteLoad([leader], Writers, keysPerWriter: 100))
         {
-            await puts.UntilAsync(measuredPuts);
-            var before = puts.Take();
+            await puts.GoesOnAsync(measuredPuts, Patience);
+            var before = puts.Latencies();
             Note($"before, no snapshot being written: {before}; {Memory(cluster)}");
             var limitMs = Math.Max(before.P99Ms, leastP99Ms) * SlowerAtMost;
 
@@ -71,7 +72,7 @@ public sealed class LargeStateTests : ServerTest
     }
 
     private static async Task NewMemberAsync(
-        TestCluster cluster, TestServer leader, TimedPuts puts, double limitMs)
+        TestCluster cluster, TestServer leader, WriteLoad puts, double limitMs)
     {
         var joiner = await cluster.AddServerAsync(4);
         await MemberJoinsAsync(leader, joiner, 0, puts, limitMs);
@@ -79,7 +80,7 @@ public sealed class LargeStateTests : ServerTest
 
     // It has lost its data_dir; once it is removed it comes back (docs/guarantees.md).
     private static async Task WipedMemberAsync(
-        TestCluster cluster, TestServer leader, TimedPuts puts, double limitMs)
+        TestCluster cluster, TestServer leader, WriteLoad puts, double limitMs)
     {
         var wiped = cluster.Servers.First(s => s != leader);
         await wiped.StopAsync();
@@ -91,26 +92,28 @@ public sealed class LargeStateTests : ServerTest
     }
 
     private static async Task MemberJoinsAsync(
-        TestServer leader, TestServer joiner, int logged, TimedPuts puts, double limitMs)
+        TestServer leader, TestServer joiner, int logged, WriteLoad puts, double limitMs)
     {
         var nodeId = joiner.NodeId;
         await joiner.WaitForStateAsync("WAITING");
         await using var memory = new ResidentMemory(
             ("leader", leader.WorkerPid), ("joiner", joiner.WorkerPid));
-        puts.Take();
-        var clock = Stopwatch.StartNew();
+        var began = Stopwatch.GetTimestamp();
         await using (var session = await PatientSessionAsync(leader))
         {
             Assert.True(await session.ScalarAsync<bool>(
                 "SELECT pgraft_add_node($1, '127.0.0.1', $2)", nodeId, joiner.RaftPort));
         }
 
-        var during = puts.Take();
-        var took = clock.Elapsed;
+        var during = puts.Latencies(since: began);
+        var took = Stopwatch.GetElapsedTime(began);
         Note($"node {nodeId} joined in {took}: {during}; {await memory.LargestAsync()}");
         Assert.Contains(
             "installed the leader's snapshot", joiner.Log()[logged..], StringComparison.Ordinal);
-        Assert.True(during.P99Ms < limitMs, $"{during}; limit {limitMs:F1} ms");
+        Assert.Empty(puts.Failures);
+        TimeLimit.Check(
+            "99th percentile of puts", TimeSpan.FromMilliseconds(during.P99Ms),
+            TimeSpan.FromMilliseconds(limitMs));
     }
 
     private static Task<NpgsqlConnection> PatientSessionAsync(TestServer server)

@@ -15,7 +15,9 @@ namespace PgRaft.Cluster.Tests;
 [Trait("Category", "slow")]
 public sealed class LongAdditionTests : ServerTest
 {
-    private const int Entries = 30_000;
+    // With a flush for each: six seconds at least, however fast the machine is.
+    private const int Entries = 600;
+    private static readonly TimeSpan Flush = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     [Fact]
@@ -55,7 +57,7 @@ public sealed class LongAdditionTests : ServerTest
     [Fact]
     public async Task An_addition_that_is_given_up_leaves_nothing_behind()
     {
-        var (cluster, leader, joiner) = await LongLogAsync();
+        var (cluster, leader, joiner) = await LongLogAsync(entries: 10 * Entries);
         await CancelledAsync(leader, joiner);
         await NothingIsLeftAsync(leader, joiner);
         await TimedOutAsync(leader, joiner);
@@ -125,17 +127,17 @@ public sealed class LongAdditionTests : ServerTest
         var clock = Stopwatch.StartNew();
         await using var frozen = await Freezer.ProcessesAsync(joiner.WorkerPid);
 
-        var error = await adding;
+        var error = await adding.InTimeAsync();
 
         Assert.Equal("40001", error.SqlState);
-        Assert.InRange(clock.Elapsed, TimeSpan.FromMilliseconds(900), TimeSpan.FromSeconds(15));
+        Assert.True(clock.Elapsed > TimeSpan.FromMilliseconds(900), $"{clock.Elapsed}");
         await frozen.ThawAsync();
         await NothingIsLeftAsync(leader, joiner);
     }
 
     // Of node 1, and node 3 if there is to be another. It goes to node 2 entry by entry.
     private async Task<(TestCluster Cluster, TestServer Leader, TestServer Joiner)> LongLogAsync(
-        int others = 0)
+        int others = 0, int entries = Entries)
     {
         var cluster = await NewClusterAsync(
             1, Founding.AddNode, s => s.Settings["pgraft.snapshot_interval"] = "1000000");
@@ -145,11 +147,13 @@ public sealed class LongAdditionTests : ServerTest
             await Members.NewAsync(cluster, id);
         }
 
-        await BulkLoad.PutAsync(leader, Entries, 10);
+        await BulkLoad.PutAsync(leader, entries, 10);
         leader.Settings["pgraft.batch_size"] = "1";
         await leader.ReloadAsync();
-        var joiner = await cluster.AddServerAsync(2);
+        var disk = await Preload.CreateAsync();
+        var joiner = await cluster.AddServerAsync(2, s => s.BinDirectory = disk.BinDirectory);
         await joiner.WaitForStateAsync("WAITING");
+        disk.SlowSyncs(Flush);
         return (cluster, leader, joiner);
     }
 

@@ -26,9 +26,10 @@ public sealed class MembershipUnderLoadTests : ServerTest
     private int _leadersRemoved;
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task Members_come_and_go_for_a_while()
     {
-        await ChangeAsync(TimeSpan.FromSeconds(20), leastRounds: 2);
+        await ChangeAsync(TimeSpan.FromSeconds(10), leastRounds: 3);
     }
 
     [Fact]
@@ -116,6 +117,6 @@ public sealed class MembershipUnderLoadTests : ServerTest
         Assert.True(load.Acknowledged > duration.TotalSeconds, "hardly anything was written");
         var verdict = RegisterChecker.Check(load.History.Operations, CheckLimit);
         Assert.True(verdict is CheckResult.Linearizable, $"{verdict}");
-        Assert.InRange(_gaps.Max(), TimeSpan.Zero, OneElection);
+        TimeLimit.Check("longest time without a write", _gaps.Max(), OneElection);
     }
 }

@@ -134,15 +134,11 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_scrape_under_load_takes_little()
     {
         var leader = await _cluster.LeaderAsync();
-        using var done = new CancellationTokenSource();
-        var writers = Enumerable.Range(0, 8).Select(n => WriteAsync(leader, n, done.Token));
-        var load = Task.WhenAll(writers.ToArray());
-        var begun = await AppliedAsync(leader);
-        await Poll.UntilAsync(
-            "the load to be there", () => AppliedAsync(leader), applied => applied > begun + 200);
+        await using var load = await WriteLoad.StartAsync([leader], 8, atLeast: 200);
         var times = new List<TimeSpan>();
         var before = await AppliedAsync(leader);
 
@@ -159,16 +155,16 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
 
             meanwhile = await AppliedAsync(leader) - before;
         }
-        while (meanwhile <= 50 && !load.IsCompleted);
+        while (meanwhile <= 50 && load.Failures.Count == 0);
 
-        await done.CancelAsync();
-        var writes = (await load).Sum();
+        await load.StopAsync();
+        Assert.Empty(load.Failures);
         times.Sort();
         var median = times[times.Count / 2];
-        Note($"{times.Count} scrapes beside {meanwhile} of {writes} puts: median "
+        Note($"{times.Count} scrapes beside {meanwhile} of {load.Acknowledged} puts: median "
             + $"{median.TotalMilliseconds:F1} ms, 95th percentile "
             + $"{times[times.Count * 95 / 100].TotalMilliseconds:F1} ms");
-        Assert.True(median < ScrapeLimit, $"{median}");
+        TimeLimit.Check("median scrape", median, ScrapeLimit);
     }
 
     private static Task<long> AppliedAsync(TestServer server) =>
@@ -283,21 +279,6 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
         {
             return false;
         }
-    }
-
-    private static async Task<int> WriteAsync(
-        TestServer server, int number, CancellationToken done)
-    {
-        await using var connection = await server.OpenAsync();
-        var writes = 0;
-        while (!done.IsCancellationRequested)
-        {
-            await connection.ScalarAsync<bool>(
-                "SELECT pgraft_kv_put($1, 'value')", $"load/{Number(number)}");
-            writes++;
-        }
-
-        return writes;
     }
 
     private static Task<string> QueryUntilAsync(int port, string query, string expected)

@@ -1,7 +1,6 @@
 // One member of three left: nothing may be promised, everything must be said clearly, and a client
 // that gives up gets its connection back at once. Two members come back: all goes on.
 
-using System.Diagnostics;
 using System.Globalization;
 using Npgsql;
 using PgRaft.Cluster.Tests.Harness;
@@ -12,8 +11,6 @@ namespace PgRaft.Cluster.Tests;
 public sealed class NoQuorumTests : ServerTest, IClassFixture<NoQuorumTests.Remnant>
 {
     private const string ShortTimeout = "SET pgraft.request_timeout = '500ms'";
-
-    private static readonly TimeSpan AtOnce = TimeSpan.FromSeconds(15);
 
     private readonly TestCluster _cluster;
     private readonly TestServer _server;
@@ -129,11 +126,9 @@ public sealed class NoQuorumTests : ServerTest, IClassFixture<NoQuorumTests.Remn
             () => connection.ExecuteAsync("SELECT pgraft_kv_put('cancelled', 'v')"));
         await Backends.WaitsForCoreAsync(_server, backend);
 
-        var clock = Stopwatch.StartNew();
         Assert.True(await _server.ScalarAsync<bool>("SELECT pg_cancel_backend($1)", backend));
-        var error = await write;
+        var error = await write.InTimeAsync();
 
-        Assert.True(clock.Elapsed < AtOnce, $"{clock.Elapsed}");
         Assert.Equal("57014", error.SqlState);
         Assert.Contains("unknown", error.Where, StringComparison.Ordinal);
         Assert.Equal(1, await connection.ScalarAsync<int>("SELECT 1"));
@@ -142,13 +137,10 @@ public sealed class NoQuorumTests : ServerTest, IClassFixture<NoQuorumTests.Remn
     [Fact]
     public async Task A_statement_timeout_ends_a_write_in_time()
     {
-        var clock = Stopwatch.StartNew();
-
         var error = await _server.ErrorOfAsync(
             "SET pgraft.request_timeout = '60s'; SET statement_timeout = '300ms'; "
-            + "SELECT pgraft_kv_put('late', 'v')");
+            + "SELECT pgraft_kv_put('late', 'v')").InTimeAsync();
 
-        Assert.True(clock.Elapsed < AtOnce, $"{clock.Elapsed}");
         Assert.Equal("57014", error.SqlState);
         Assert.Contains("unknown", error.Where, StringComparison.Ordinal);
     }

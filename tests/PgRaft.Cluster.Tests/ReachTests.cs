@@ -79,6 +79,7 @@ public sealed class ReachTests : ServerTest
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_write_through_a_follower_survives_a_firewall_that_forgets_its_connections()
     {
         var (network, cluster) = await ClusterAsync();
@@ -91,8 +92,7 @@ public sealed class ReachTests : ServerTest
         var clock = Stopwatch.StartNew();
         Assert.True(await follower.PutAsync("after", "written"));
 
-        Note($"written after {clock.Elapsed.TotalMilliseconds:F0} ms");
-        Assert.True(clock.Elapsed < Soon, $"{clock.Elapsed}");
+        TimeLimit.Check("until it is written", clock.Elapsed, Soon);
         Assert.Equal("written", await follower.GetAsync("after"));
     }
 

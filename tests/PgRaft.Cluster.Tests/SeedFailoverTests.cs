@@ -85,10 +85,11 @@ public sealed class SeedFailoverTests : ServerTest
             "tc qdisc add dev sda root tbf rate 1mbit burst 32kbit latency 400ms");
 
         // Verify leader continues operating
-        await using (var puts = new TimedPuts(leader, writers: 4))
+        await using (var puts = new WriteLoad([leader], 4))
         {
-            await puts.UntilAsync(ManyWrites);
-            Note($"with a slow follower: {puts.Take()}");
+            await puts.GoesOnAsync(ManyWrites);
+            Assert.Empty(puts.Failures);
+            Note($"with a slow follower: {puts.Latencies()}");
         }
 
         Assert.True(await leader.ScalarAsync<bool>("SELECT pgraft_is_leader()"));

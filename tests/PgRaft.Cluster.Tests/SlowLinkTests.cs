@@ -17,6 +17,7 @@ public sealed class SlowLinkTests : ServerTest
     private static readonly TimeSpan Soon = TimeSpan.FromSeconds(15);
 
     [Theory]
+    [Trait("Category", "timed")]
     [InlineData(20, false)]
     [InlineData(100, true)]
     public async Task Writes_go_on_soon_after_the_largest_value(
@@ -41,11 +42,11 @@ public sealed class SlowLinkTests : ServerTest
             $"SET pgraft.request_timeout = '60s'; "
                 + $"SELECT pgraft_kv_put('large', repeat('x', {LargestBytes}))"));
         var committed = clock.Elapsed;
-        await TestCluster.FirstWriteAsync(leader, "after", Soon);
+        await TestCluster.FirstWriteAsync(leader, "after");
 
         Note($"{megabitsPerSecond} Mbit/s: committed after {committed}, next write after "
             + $"{clock.Elapsed}, {await TermAsync(leader) - term} elections");
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, Soon);
+        TimeLimit.Check("until the next write", clock.Elapsed, Soon);
     }
 
     private static Task<long> TermAsync(TestServer server)

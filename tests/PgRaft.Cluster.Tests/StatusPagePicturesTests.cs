@@ -103,12 +103,12 @@ public sealed class StatusPagePicturesTests : StatusPageTest
         private static readonly TimeSpan Pace = TimeSpan.FromMilliseconds(10);
 
         private readonly CancellationTokenSource _over = new();
-        private readonly SteadyPuts _always;
+        private readonly WriteLoad _always;
         private readonly Task _tides;
 
         public Tide(TestServer server)
         {
-            _always = new SteadyPuts([server], 2, Pace);
+            _always = new WriteLoad([server], 2, Pace, keysPerWriter: 100);
             _tides = Task.Run(() => RiseAndFallAsync(server));
         }
 
@@ -124,7 +124,7 @@ public sealed class StatusPagePicturesTests : StatusPageTest
         {
             while (!_over.IsCancellationRequested)
             {
-                await using (new SteadyPuts([server], 4, Pace))
+                await using (new WriteLoad([server], 4, Pace, keysPerWriter: 100))
                 {
                     await PauseAsync();
                 }

@@ -13,13 +13,6 @@ namespace PgRaft.Cluster.Tests;
 
 public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
 {
-    // But for one: the disk of the machine may have stood still for that long.
-    private static void AreWithoutElection(List<double> gaps)
-    {
-        var secondLongest = gaps.Order().ElementAt(gaps.Count - 2);
-        Assert.True(secondLongest < ElectionTimeout.TotalMilliseconds * 1.5, Show(gaps));
-    }
-
     private static readonly TimeSpan ElectionTimeout = TimeSpan.FromSeconds(1);
 
     private readonly TestCluster _cluster;
@@ -32,9 +25,10 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task Leadership_goes_back_and_forth_under_load_and_no_write_fails()
     {
-        await using var load = new PutTimeline(_cluster.Servers);
+        await using var load = new WriteLoad(_cluster.Servers, 2);
         await load.GoesOnAsync();
         var took = new List<double>();
         var gaps = new List<double>();
@@ -63,13 +57,14 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_clean_stop_of_the_leader_costs_no_election_timeout()
     {
         var gaps = new List<double>();
         for (var round = 0; round < 5; round++)
         {
             var leader = await _cluster.LeaderAsync();
-            await using var load = new PutTimeline(_cluster.Servers.Where(s => s != leader), 3);
+            await using var load = new WriteLoad(_cluster.Servers.Where(s => s != leader), 3);
             await load.GoesOnAsync();
             var start = Stopwatch.GetTimestamp();
             await leader.StopAsync();
@@ -78,17 +73,19 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
             await load.StopAsync();
             Note($"longest gaps in ms: {Show(gaps)}; {string.Join("; ", load.Failures)}");
             Assert.Empty(load.Failures);
+            await HistoryEndsAsync(
+                await _cluster.LeaderAsync(), "candidate|the leader handed over to this node",
+                "leader|this node won the election");
             await leader.StartAsync();
             await _cluster.AgreedStateAsync();
         }
 
-        // Without a handover it is never less than an election timeout.
-        Assert.True(gaps.Order().ElementAt(2) < ElectionTimeout.TotalMilliseconds / 2, Show(gaps));
-        AreWithoutElection(gaps);
+        AreHandovers(gaps);
     }
 
     // It hands over, and its successor removes it: the history and the logs say nothing else.
     [Fact]
+    [Trait("Category", "timed")]
     public async Task Removing_the_leader_under_load_costs_no_election_timeout()
     {
         var gaps = new List<double>();
@@ -97,7 +94,7 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
             var leader = await _cluster.LeaderAsync();
             var others = _cluster.Servers.Where(s => s != leader).ToArray();
             var complaints = Complaints();
-            await using var load = new PutTimeline(others, 3);
+            await using var load = new WriteLoad(others, 3);
             await load.GoesOnAsync();
             var start = Stopwatch.GetTimestamp();
             await Members.RemoveAsync(leader, leader.NodeId);
@@ -124,9 +121,7 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
 
         await _cluster.AgreedStateAsync();
 
-        // Without a handover it is never less than an election timeout.
-        Assert.True(gaps.Order().ElementAt(2) < ElectionTimeout.TotalMilliseconds / 2, Show(gaps));
-        AreWithoutElection(gaps);
+        AreHandovers(gaps);
     }
 
     [Fact]
@@ -148,11 +143,12 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_frozen_target_leaves_the_leader_leading_and_writes_go_on()
     {
         var leader = await _cluster.LeaderAsync();
         var target = Next(leader);
-        await using var load = new PutTimeline(_cluster.Servers.Where(s => s != target));
+        await using var load = new WriteLoad(_cluster.Servers.Where(s => s != target), 2);
         await load.GoesOnAsync();
         await using var frozen = await Freezer.ProcessesAsync(target.WorkerPid);
         var start = Stopwatch.GetTimestamp();
@@ -165,8 +161,7 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
         await load.GoesOnAsync();
         await load.StopAsync();
         Assert.Empty(load.Failures);
-        Assert.True(
-            load.LongestGap(start) < ElectionTimeout * 1.5, $"{load.LongestGap(start)}");
+        TimeLimit.Check("longest gap", load.LongestGap(start), ElectionTimeout * 1.5);
         Assert.True(await leader.ScalarAsync<bool>("SELECT pgraft_is_leader()"));
         await frozen.ThawAsync();
         await _cluster.AgreedStateAsync();
@@ -181,7 +176,7 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
     {
         var leader = await _cluster.LeaderAsync();
         var target = Next(leader);
-        await using var load = new PutTimeline(_cluster.Servers.Where(s => s != target));
+        await using var load = new WriteLoad(_cluster.Servers.Where(s => s != target), 2);
         await load.GoesOnAsync();
         await using var session = await leader.OpenAsync();
         await session.ExecuteAsync("SET pgraft.request_timeout = '60s'");
@@ -252,6 +247,21 @@ public sealed class TransferTests : ServerTest, IClassFixture<SharedCluster>
         Assert.Equal(Next(follower), await _cluster.LeaderAsync());
         await follower.StartAsync();
         await _cluster.AgreedStateAsync();
+    }
+
+    // Without a handover it is never less than an election timeout.
+    private static void AreHandovers(List<double> gapsMs)
+    {
+        var median = TimeSpan.FromMilliseconds(gapsMs.Order().ElementAt(gapsMs.Count / 2));
+        TimeLimit.Check("median gap", median, ElectionTimeout / 2);
+        AreWithoutElection(gapsMs);
+    }
+
+    // But for one: the disk of the machine may have stood still for that long.
+    private static void AreWithoutElection(List<double> gapsMs)
+    {
+        var second = TimeSpan.FromMilliseconds(gapsMs.Order().ElementAt(gapsMs.Count - 2));
+        TimeLimit.Check("second longest gap", second, ElectionTimeout * 1.5);
     }
 
     // The error of a transfer that ends while the leader waits for its target.

@@ -14,6 +14,9 @@ namespace PgRaft.Harness;
 internal sealed class InsertLoad : IAsyncDisposable
 {
     private const int CommandSeconds = 3;
+    private const int RestMs = 20;
+    private const int FullSpeedMs = 500;
+
     private readonly ManagedCluster _cluster;
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentQueue<Insert> _acknowledged = new();
@@ -21,9 +24,14 @@ internal sealed class InsertLoad : IAsyncDisposable
     private readonly ConcurrentDictionary<string, bool> _states = new();
     private readonly ConcurrentQueue<(Insert, Insert)> _staleReads = new();
     private volatile Insert? _latest;
+    private long _fullSpeedUntilMs;
     private Task _running = Task.CompletedTask;
 
     private InsertLoad(ManagedCluster cluster) => _cluster = cluster;
+
+    /// <summary>Whether clients go at full speed only during <see cref="GoesOnAsync"/> and just
+    /// after it, when tests inject their faults. At full speed they take all processors.</summary>
+    public static bool RestsBetweenFaults { get; set; }
 
     public int Acknowledged => _acknowledged.Count;
 
@@ -57,10 +65,14 @@ internal sealed class InsertLoad : IAsyncDisposable
     }
 
     /// <summary>Waits until more inserts are acknowledged than now.</summary>
-    public Task GoesOnAsync(int more = 20)
+    public async Task GoesOnAsync(int more = 20)
     {
         int now = Acknowledged;
-        return Poll.UntilAsync("inserts go on", () => Acknowledged >= now + more);
+        await Poll.UntilAsync("inserts go on", () =>
+        {
+            Volatile.Write(ref _fullSpeedUntilMs, Environment.TickCount64 + FullSpeedMs);
+            return Acknowledged >= now + more;
+        });
     }
 
     public async Task StopAsync()
@@ -180,6 +192,10 @@ internal sealed class InsertLoad : IAsyncDisposable
                 while (!_stopping.IsCancellationRequested)
                 {
                     await CommitAsync(connection, server.NodeId, client, ++number);
+                    if (Environment.TickCount64 > Volatile.Read(ref _fullSpeedUntilMs))
+                    {
+                        await RestAsync();
+                    }
                 }
             }
             catch (PostgresException e)
@@ -191,8 +207,14 @@ internal sealed class InsertLoad : IAsyncDisposable
             {
                 // The connection is lost: the next server, or this one again.
             }
+
+            await RestAsync(times: 3);
         }
     }
+
+    // The pace of the load; nothing is waited for.
+    private static Task RestAsync(int times = 1) =>
+        RestsBetweenFaults ? Task.Delay(RestMs * times) : Task.CompletedTask;
 
     // The accounts are locked in order: a session that the client has given up may still run.
     private async Task CommitAsync(NpgsqlConnection connection, int nodeId, int client, int number)

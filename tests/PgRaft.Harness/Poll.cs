@@ -12,8 +12,11 @@ internal static class Poll
 {
     public static readonly TimeSpan DefaultDeadline = TimeSpan.FromSeconds(20);
 
-    // Limits how often a question is asked; the answer decides when the wait is over.
-    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(10);
+    // These limit how often a question is asked; the answer decides when the wait is over. Most
+    // questions start a backend on each server: asked without rest, they take a whole processor.
+    private const double LeastRestMs = 10;
+    private const double MostRestMs = 100;
+    private const double RestPerQuestion = 5;
 
     /// <summary>
     /// Asks until <paramref name="done"/> accepts the answer, and returns it. A server that
@@ -27,6 +30,7 @@ internal static class Poll
         object? last = null;
         while (true)
         {
+            var asked = clock.Elapsed;
             try
             {
                 var answer = await ask();
@@ -48,9 +52,14 @@ internal static class Poll
                     $"{what}: not within {limit.TotalSeconds} s; last answer: {last}");
             }
 
-            await Task.Delay(Interval);
+            var restMs = (clock.Elapsed - asked).TotalMilliseconds * RestPerQuestion;
+            await Task.Delay((int)Math.Clamp(restMs, LeastRestMs, MostRestMs));
         }
     }
+
+    /// <summary>The result of a call that would otherwise wait for a longer timeout of its own.
+    /// </summary>
+    public static Task<T> InTimeAsync<T>(this Task<T> call) => call.WaitAsync(DefaultDeadline);
 
     public static Task UntilAsync(string what, Func<Task<bool>> ask, TimeSpan? deadline = null)
     {

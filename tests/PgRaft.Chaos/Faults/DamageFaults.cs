@@ -6,7 +6,6 @@
 // other way round, is a violation.
 
 using System.Text.RegularExpressions;
-using PgRaft.Chaos.Nodes;
 using PgRaft.Harness;
 
 namespace PgRaft.Chaos.Faults;
@@ -17,13 +16,11 @@ internal abstract partial class DamageFault(FaultContext context) : NodeFault(co
 
     private string? _damaged;
     private int _logEnd;
-    private Rejoin? _rejoin;
 
     public override bool NeedsMajority => true;
 
     public override async Task InjectAsync()
     {
-        _rejoin = new Rejoin(Cluster, Node);
         await Node.Server.KillAsync();
         _damaged = Damage();
         Note(_damaged is not null, "there was no such file");
@@ -40,8 +37,8 @@ internal abstract partial class DamageFault(FaultContext context) : NodeFault(co
     {
         if (_damaged is not null)
         {
-            await _rejoin!.RemoveAsync();
-            await _rejoin.ComeBackAsync();
+            await RemoveMemberAsync();
+            await AddAsAnotherMemberAsync();
         }
 
         await Node.RunningAsync();
@@ -113,7 +110,7 @@ internal sealed class CutLog(FaultContext context) : DamageFault(context)
     {
         var files = LogFile.AllOf(directory);
         var file = files[random.Next(files.Count)];
-        file.CutTo(random.Next(file.End));
+        LogFile.Truncate(file.Path, random.Next(file.End));
         return file.Path;
     }
 }

@@ -1,13 +1,10 @@
 // A member is removed while clients are at work, and its server comes back, empty, as another
 // node. Threading and failure: as the base class.
 
-using PgRaft.Chaos.Nodes;
-
 namespace PgRaft.Chaos.Faults;
 
 internal sealed class ReplacedMember(FaultContext context) : NodeFault(context)
 {
-    private Rejoin? _rejoin;
     private Task _removal = Task.CompletedTask;
 
     public override bool NeedsMajority => true;
@@ -16,8 +13,7 @@ internal sealed class ReplacedMember(FaultContext context) : NodeFault(context)
     // healed.
     public override Task InjectAsync()
     {
-        _rejoin = new Rejoin(Cluster, Node);
-        _removal = _rejoin.RemoveAsync();
+        _removal = RemoveMemberAsync();
         return Task.CompletedTask;
     }
 
@@ -25,6 +21,6 @@ internal sealed class ReplacedMember(FaultContext context) : NodeFault(context)
     {
         await _removal;
         Note(true);
-        await _rejoin!.ComeBackAsync();
+        await AddAsAnotherMemberAsync();
     }
 }

@@ -74,6 +74,9 @@ internal static class DocShell
         start.Environment.Remove("MAKEFLAGS");
         start.Environment.Remove("MAKELEVEL");
         start.Environment.Remove("KEEP");
+
+        // `make stage` would replace the libraries that the servers of other tests are loading.
+        start.Environment["PGRAFT_STAGE"] = await TestRun.NewDirectoryAsync("stage");
         using var process = Process.Start(start)
             ?? throw new InvalidOperationException($"{program} did not start.");
         process.StandardInput.Close();

@@ -2,8 +2,7 @@
 // moment, and record what they did for the linearizability checker. Also remembered: the longest
 // time in which nobody's write was acknowledged.
 //
-// Threading: a task and a connection for each client; the history has its own lock. Failure: a
-// client whose server is away, or no member, tries again until the load is stopped.
+// Threading and failure: as Load; the history has its own lock.
 
 using System.Diagnostics;
 using System.Globalization;
@@ -12,7 +11,7 @@ using PgRaft.Histories;
 
 namespace PgRaft.Cluster.Tests.Support;
 
-internal sealed class RegisterLoad : IAsyncDisposable
+internal sealed class RegisterLoad : Load
 {
     private const int ClientsPerServer = 2;
     private const int Keys = 4;
@@ -24,9 +23,7 @@ internal sealed class RegisterLoad : IAsyncDisposable
     // Certainly not done, and never will be (docs/sql.md).
     private static readonly string[] NotDone = ["40001", "55000", "57P03"];
 
-    private readonly CancellationTokenSource _stop = new();
     private readonly int[] _used = new int[Keys];
-    private readonly List<Task> _clients = [];
     private readonly Lock _gate = new();
     private long _acknowledgedAt = Stopwatch.GetTimestamp();
     private TimeSpan _longestGap;
@@ -53,22 +50,9 @@ internal sealed class RegisterLoad : IAsyncDisposable
     }
 
     /// <summary>Starts clients on a server.</summary>
-    public void Use(TestServer server)
-    {
-        for (var i = 0; i < ClientsPerServer; i++)
-        {
-            var number = _clients.Count;
-            _clients.Add(Task.Run(() => RunAsync(server, number)));
-        }
-    }
+    public void Use(TestServer server) => Start([server], ClientsPerServer);
 
-    /// <summary>Reads every key once more through a server, and stops.</summary>
-    public async Task StopAsync()
-    {
-        await _stop.CancelAsync();
-        await Task.WhenAll(_clients);
-    }
-
+    /// <summary>Reads every key once more through a server.</summary>
     public async Task ReadEverythingAsync(TestServer server)
     {
         await using var connection = await server.OpenAsync();
@@ -82,47 +66,21 @@ internal sealed class RegisterLoad : IAsyncDisposable
         }
     }
 
-    public async ValueTask DisposeAsync()
-    {
-        await StopAsync();
-        _stop.Dispose();
-    }
-
     private static long Now()
     {
         return (long)(Stopwatch.GetTimestamp() * (1e9 / Stopwatch.Frequency));
     }
 
-    private async Task RunAsync(TestServer server, int number)
+    protected override async Task CallAsync(NpgsqlConnection connection, Client client)
     {
-        var random = new Random(number);
-        var client = new Client(number);
-        while (!_stop.IsCancellationRequested)
-        {
-            try
-            {
-                await using var connection = await server.OpenAsync();
-                while (!_stop.IsCancellationRequested)
-                {
-                    await CallAsync(connection, client, random);
-                }
-            }
-            catch (Exception e) when (e is NpgsqlException or IOException or TimeoutException
-                or InvalidOperationException)
-            {
-                // Not to spin while the server is away or no member.
-                await Task.Delay(TimeSpan.FromMilliseconds(20), CancellationToken.None);
-            }
-        }
-    }
-
-    private async Task CallAsync(NpgsqlConnection connection, Client client, Random random)
-    {
-        var slot = random.Next(Keys);
+        var slot = client.Random.Next(Keys);
         var generation = Interlocked.Increment(ref _used[slot]) / OperationsPerKey;
         var key = string.Create(CultureInfo.InvariantCulture, $"load/{slot}/{generation}");
-        var isPut = random.Next(2) == 0;
-        var value = isPut ? client.NewValue() : null;
+        var isPut = client.Random.Next(2) == 0;
+
+        // A value that nobody else writes.
+        var value = isPut ? FormattableString.Invariant($"{client.Number}.{client.Calls}") : null;
+        var process = client.Number + (client.CallsLeftOpen * Processes);
         var called = Now();
         var outcome = Outcome.Unknown;
         try
@@ -147,7 +105,7 @@ internal sealed class RegisterLoad : IAsyncDisposable
         finally
         {
             History.Add(new Operation(
-                client.Process, isPut ? OperationKind.Put : OperationKind.Get, key, value, called,
+                process, isPut ? OperationKind.Put : OperationKind.Get, key, value, called,
                 Now(), outcome));
             if (outcome == Outcome.Unknown)
             {
@@ -171,20 +129,5 @@ internal sealed class RegisterLoad : IAsyncDisposable
     {
         var gap = Stopwatch.GetElapsedTime(_acknowledgedAt);
         _longestGap = gap > _longestGap ? gap : _longestGap;
-    }
-
-    private sealed class Client(int number)
-    {
-        private int _values;
-
-        public int CallsLeftOpen { get; set; }
-
-        public int Process => number + (CallsLeftOpen * Processes);
-
-        /// <summary>A value that nobody else writes.</summary>
-        public string NewValue()
-        {
-            return string.Create(CultureInfo.InvariantCulture, $"{number}.{++_values}");
-        }
     }
 }

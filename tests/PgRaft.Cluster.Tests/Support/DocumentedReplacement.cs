@@ -9,7 +9,7 @@ using PgRaft.Cluster.Tests.Docs;
 
 namespace PgRaft.Cluster.Tests.Support;
 
-internal static class MemberReplacement
+internal static class DocumentedReplacement
 {
     private const string Page = "docs/troubleshooting.md";
     private const string Stop = "pg_ctl stop -D \"$PGDATA\"";
@@ -24,27 +24,24 @@ internal static class MemberReplacement
         Assert.Equal(
             ["sql leader", "sh member", "conf", "sh member", "sql leader"],
             steps.Select(s => s.Kind));
-        var leader = await cluster.LeaderAmongAsync(cluster.Running().Where(s => s != damaged));
+        var replacement = new MemberReplacement(
+            damaged, () => cluster.Running().Where(s => s != damaged));
         var successor = cluster.Servers.Max(s => s.NodeId) + 1;
+        string[] texts = [.. steps.Select(step => Filled(step.Text, damaged, successor))];
 
-        await leader.ExecuteAsync(Filled(steps[0].Text, damaged, successor));
-        await StopAndEmptyAsync(steps[1].Text, damaged);
-        var setting = Filled(steps[2].Text, damaged, successor);
-        damaged.BecomeNode(successor);
-        Assert.Equal(setting, $"pgraft.node_id = {damaged.Settings["pgraft.node_id"]}");
-        Assert.Equal(Start, steps[3].Text);
+        await replacement.RemoveAsync(texts[0]);
+        await replacement.EmptyAsync(() => EmptyAsync(texts[1], damaged), successor);
+        Assert.Equal(texts[2], $"pgraft.node_id = {damaged.Settings["pgraft.node_id"]}");
+        Assert.Equal(Start, texts[3]);
         await damaged.StartAsync();
-        await leader.ExecuteAsync(Filled(steps[4].Text, damaged, successor));
-
-        await damaged.WaitForStateAsync("RUNNING");
+        await replacement.AddAsync(texts[4]);
         await cluster.AgreedStateAsync();
     }
 
-    private static async Task StopAndEmptyAsync(string step, TestServer server)
+    private static async Task EmptyAsync(string step, TestServer server)
     {
         var commands = step.Split('\n');
         Assert.Equal(Stop, commands[0]);
-        await server.StopAsync();
         foreach (var command in commands[1..])
         {
             await Command.RunAsync("env", $"PGDATA={server.DataDirectory}", "sh", "-c", command);

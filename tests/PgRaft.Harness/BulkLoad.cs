@@ -5,7 +5,7 @@
 
 using Npgsql;
 
-namespace PgRaft.Cluster.Tests.Support;
+namespace PgRaft.Harness;
 
 internal static class BulkLoad
 {
@@ -32,7 +32,10 @@ internal static class BulkLoad
                 + "(WHERE pgraft_kv_put('bulk/' || i, rpad(i || ' ', $3, 'v'))) "
                 + "FROM generate_series($1, $2) i",
                 from, Math.Min(last, from + Portion - 1), valueBytes);
-            Assert.Equal(Math.Min(last, from + Portion - 1) - from + 1, count);
+            if (count != Math.Min(last - from + 1, Portion))
+            {
+                throw new InvalidOperationException($"Only {count} puts from {from} on are true.");
+            }
         }
     }
 }

@@ -2,19 +2,16 @@
 // answered is told apart: counted, not done (another was faster, or an error that says so), and
 // unknown.
 //
-// Threading: a task and a connection for each server; the counts are atomic. Failure: a client
-// whose server is away tries again until the load is stopped.
+// Threading and failure: as Load; the counts are atomic.
 
 using System.Globalization;
 using Npgsql;
 
-namespace PgRaft.Cluster.Tests.Harness;
+namespace PgRaft.Harness;
 
-internal sealed class CounterLoad : IAsyncDisposable
+internal sealed class CounterLoad : Load
 {
-    private readonly CancellationTokenSource _stop = new();
     private readonly string _key;
-    private readonly Task _clients;
     private int _succeeded;
     private int _undone;
     private int _unknown;
@@ -23,7 +20,8 @@ internal sealed class CounterLoad : IAsyncDisposable
     public CounterLoad(IEnumerable<TestServer> servers, string key)
     {
         _key = key;
-        _clients = Task.WhenAll(servers.Select(s => Task.Run(() => CountAsync(s))).ToArray());
+        SessionSettings = "SET pgraft.request_timeout = '50s'";
+        Start(servers, clientsPerServer: 1);
     }
 
     public int Succeeded => Volatile.Read(ref _succeeded);
@@ -37,40 +35,7 @@ internal sealed class CounterLoad : IAsyncDisposable
     /// <summary>Attempts that a server answered with 40003.</summary>
     public int UnknownAtSurvivors => _unknownAtSurvivors;
 
-    public async Task StopAsync()
-    {
-        await _stop.CancelAsync();
-        await _clients;
-    }
-
-    public async ValueTask DisposeAsync()
-    {
-        await StopAsync();
-        _stop.Dispose();
-    }
-
-    private async Task CountAsync(TestServer server)
-    {
-        while (!_stop.IsCancellationRequested)
-        {
-            try
-            {
-                await using var connection = await server.OpenAsync();
-                await connection.ExecuteAsync("SET pgraft.request_timeout = '50s'");
-                while (!_stop.IsCancellationRequested)
-                {
-                    await IncrementAsync(connection);
-                }
-            }
-            catch (Exception e) when (e is NpgsqlException or IOException or TimeoutException)
-            {
-                // Not to spin while the server is away.
-                await Task.Delay(TimeSpan.FromMilliseconds(20));
-            }
-        }
-    }
-
-    private async Task IncrementAsync(NpgsqlConnection connection)
+    protected override async Task CallAsync(NpgsqlConnection connection, Client client)
     {
         // Nothing else is written: the count is also the revision of the last change.
         var seen = await connection.ScalarAsync<string?>("SELECT pgraft_kv_get($1)", _key);

@@ -6,20 +6,19 @@
 
 using System.Globalization;
 using System.Text.RegularExpressions;
-using PgRaft.Harness;
 
-namespace PgRaft.Chaos.Network;
+namespace PgRaft.Harness;
 
 internal static partial class Leftovers
 {
-    /// <param name="prefix">Of the namespaces' names; the run's process id follows.</param>
-    public static async Task RemoveAsync(string prefix)
+    public static async Task RemoveAsync()
     {
+        const string Prefix = HostNetwork.NamePrefix;
         var names = (await Command.TryRunAsync("ip", "netns", "list")).Output
             .Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split(' ')[0])
-            .Where(name => name.StartsWith(prefix, StringComparison.Ordinal));
-        foreach (var name in names.Where(name => IsDead(name[prefix.Length..].Split('-')[0])))
+            .Where(name => name.StartsWith(Prefix, StringComparison.Ordinal));
+        foreach (var name in names.Where(name => IsDead(name[Prefix.Length..].Split('-')[0])))
         {
             await KillAsync(name);
             await Command.TryRunAsync("ip", "netns", "del", name);
@@ -54,6 +53,6 @@ internal static partial class Leftovers
         }
     }
 
-    [GeneratedRegex(@"^\d+: (?<name>pgr[bv](?<pid>\d+)(-\d+)?)[@:]", RegexOptions.Multiline)]
+    [GeneratedRegex(@"^\d+: (?<name>pg(?<pid>\d+)h\w\w(-\d+)?)[@:]", RegexOptions.Multiline)]
     private static partial Regex OwnLink();
 }

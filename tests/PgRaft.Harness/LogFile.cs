@@ -5,14 +5,15 @@
 
 using System.Buffers.Binary;
 
-namespace PgRaft.Chaos.Faults;
+namespace PgRaft.Harness;
 
 internal sealed class LogFile
 {
+    public const int SectorBytes = 512;
+
     private const int HeaderBytes = 64;
     private const int RecordHeaderBytes = 40;
     private const int Alignment = 8;
-    private const int SectorBytes = 512;
 
     private readonly byte[] _bytes;
 
@@ -52,12 +53,31 @@ internal sealed class LogFile
             .Select(path => new LogFile(path))];
     }
 
+    /// <summary>The newest segment of a server's log that has a record.</summary>
+    public static LogFile NewestOf(TestServer server) =>
+        AllOf(server.PgraftDirectory).Last(file => file.Records.Count > 0);
+
+    /// <summary>Offset after a record, without its padding.</summary>
+    public int EndOf(int record) =>
+        record + RecordHeaderBytes + BinaryPrimitives.ReadInt32LittleEndian(_bytes.AsSpan(record));
+
     /// <summary>Flips a bit of what the checksum of a record covers.</summary>
-    public void FlipIn(int record, Random random)
+    public void FlipIn(int record, Random random) =>
+        Flip(Path, record + random.Next(EndOf(record) - record), random);
+
+    /// <summary>Makes the last whole sector of the last record one that was never written.
+    /// </summary>
+    public void TearLastRecord()
     {
-        var payload = BinaryPrimitives.ReadInt32LittleEndian(_bytes.AsSpan(record));
-        var offset = record + random.Next(RecordHeaderBytes + payload);
-        Flip(Path, offset, random);
+        var sector = (EndOf(Records[^1]) / SectorBytes * SectorBytes) - SectorBytes;
+        if (sector <= Records[^1])
+        {
+            throw new InvalidOperationException("The last record holds no whole sector.");
+        }
+
+        using var file = new FileStream(Path, FileMode.Open, FileAccess.Write);
+        file.Position = sector;
+        file.Write(new byte[SectorBytes]);
     }
 
     /// <summary>
@@ -87,21 +107,22 @@ internal sealed class LogFile
         return true;
     }
 
-    /// <summary>Cuts the file off.</summary>
-    public void CutTo(int length)
+    /// <summary>Cuts any file off.</summary>
+    public static void Truncate(string path, long length)
     {
-        using var file = new FileStream(Path, FileMode.Open, FileAccess.Write);
+        using var file = new FileStream(path, FileMode.Open, FileAccess.Write);
         file.SetLength(length);
     }
 
-    /// <summary>Flips one bit of the byte at an offset of any file.</summary>
-    public static void Flip(string path, int offset, Random random)
+    /// <summary>Flips one bit of the byte at an offset of any file, by default the lowest.
+    /// </summary>
+    public static void Flip(string path, long offset, Random? random = null)
     {
         using var file = new FileStream(path, FileMode.Open, FileAccess.ReadWrite);
         file.Position = offset;
         var value = file.ReadByte();
         file.Position = offset;
-        file.WriteByte((byte)(value ^ (1 << random.Next(8))));
+        file.WriteByte((byte)(value ^ (1 << (random?.Next(8) ?? 0))));
     }
 
     // Size of the record at an offset, 0 where there is none.
