@@ -48,7 +48,8 @@ public sealed class ClusterTests
     [Fact]
     public async Task A_follower_knows_its_leader_to_be_alive()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         var longEnough = TimeSpan.FromMilliseconds(cluster.ElectionTimeout * 3);
         await cluster.UntilAsync(
@@ -200,7 +201,8 @@ public sealed class ClusterTests
     [Fact]
     public async Task Yielding_makes_another_member_lead()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var leader = await cluster.LeaderAsync();
         int elected = await leader.Node.YieldLeadershipAsync(TestCluster.Limit);
         Assert.NotEqual(leader.Address.NodeId, elected);

@@ -150,7 +150,8 @@ public sealed class MembershipTests
     [Fact]
     public async Task A_member_that_was_down_when_it_was_removed_learns_it_when_it_asks()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         var removed = followers[0];
         await removed.StopAsync();
@@ -235,7 +236,8 @@ public sealed class MembershipTests
     [Fact]
     public async Task A_member_whose_data_was_emptied_is_no_voter_until_it_is_added_again()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         var emptied = followers[0];
         await emptied.StopAsync();
@@ -258,7 +260,8 @@ public sealed class MembershipTests
     [Fact]
     public async Task A_leader_that_has_lost_its_majority_changes_nothing()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         var joiner = cluster.Add(4);
         await joiner.StartAsync(TestCluster.Limit);
@@ -352,7 +355,8 @@ public sealed class MembershipTests
     [Fact]
     public async Task One_of_two_moves_first_and_tells_the_cluster_itself()
     {
-        await using var cluster = await TestCluster.FoundAsync(2);
+        await using var cluster = await TestCluster.FoundAsync(
+            2, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         await cluster.AgreeAsync();
         var mover = followers[0];

@@ -12,7 +12,12 @@ namespace PgRaft.Consensus.Tests.Cluster;
 
 internal sealed class TestCluster : IAsyncDisposable
 {
+    /// <summary>For tests of elections, and of what else happens after an election timeout.
+    /// </summary>
     public const int ElectionTimeoutMs = 300;
+
+    /// <summary>For all others: their leader stays although the machine is busy.</summary>
+    public const int LongTimeoutMs = 1500;
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan Never = TimeSpan.FromMilliseconds(300);
@@ -68,13 +73,17 @@ internal sealed class TestCluster : IAsyncDisposable
     public string HostOf(int nodeId) =>
         Network is null ? "127.0.0.1" : Network.HostOf(nodeId);
 
-    /// <summary>A cluster bootstrapped statically, with a leader. With a long election timeout, in
-    /// ms, that leader bears a busy machine.</summary>
+    /// <summary>A cluster bootstrapped statically, with a leader. Its election timeout is long
+    /// unless one is given, in ms, or nobody else could lead.</summary>
     public static async Task<TestCluster> FoundAsync(
-        int size, RuntimeOptions? runtime = null, int electionTimeout = ElectionTimeoutMs,
+        int size, RuntimeOptions? runtime = null, int? electionTimeout = null,
         FaultyNetwork? network = null)
     {
-        var cluster = new TestCluster { ElectionTimeout = electionTimeout, Network = network };
+        var cluster = new TestCluster
+        {
+            ElectionTimeout = electionTimeout ?? (size == 1 ? ElectionTimeoutMs : LongTimeoutMs),
+            Network = network,
+        };
         cluster.Runtime = runtime ?? cluster.Runtime;
         cluster.AddMany(size);
         await cluster.StartAllAsync();

@@ -174,7 +174,8 @@ public sealed class TransferTests
     public async Task A_target_that_does_not_catch_up_leaves_the_leader_leading_its_term()
     {
         await using var network = new FaultyNetwork();
-        await using var cluster = await TestCluster.FoundAsync(3, network: network);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, network: network, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         int target = followers[0].Address.NodeId;
         long term = leader.Node.Status.Term;
@@ -204,7 +205,8 @@ public sealed class TransferTests
     public async Task A_target_that_has_fallen_silent_is_not_asked()
     {
         await using var network = new FaultyNetwork();
-        await using var cluster = await TestCluster.FoundAsync(3, network: network);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, network: network, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         int target = followers[0].Address.NodeId;
         await leader.PutAsync("k", "v", TestCluster.Limit);
@@ -286,6 +288,7 @@ public sealed class TransferTests
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task Before_a_stop_another_member_takes_over()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: PatientMs);
@@ -306,10 +309,13 @@ public sealed class TransferTests
             await cluster.AgreeAsync();
         }
 
-        Assert.True(shortest.TotalMilliseconds < TestCluster.ElectionTimeoutMs, $"{shortest}");
+        TimeLimit.Check(
+            "shortest handover", shortest,
+            TimeSpan.FromMilliseconds(TestCluster.ElectionTimeoutMs));
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_stop_is_not_held_up_when_nobody_can_take_over()
     {
         await using var cluster = await TestCluster.FoundAsync(3, electionTimeout: PatientMs);
@@ -318,8 +324,9 @@ public sealed class TransferTests
         await Task.WhenAll(followers.Select(f => f.StopAsync()));
         var clock = Stopwatch.StartNew();
         await leader.Node.PrepareToStopAsync();
-        Assert.InRange(
-            clock.Elapsed.TotalMilliseconds, 0, cluster.ElectionTimeout + 2000);
+        TimeLimit.Check(
+            "the stop", clock.Elapsed,
+            TimeSpan.FromMilliseconds(cluster.ElectionTimeout + 2000));
         Assert.StartsWith(
             $"the leader of term {term} stops without handing over leadership: ",
             Assert.Single(cluster.Said(StopsWithoutHandover)), StringComparison.Ordinal);

@@ -11,8 +11,11 @@ public sealed class FaultTests
 {
     private const int ControlRuns = 25;
 
+    [Fact]
+    public Task Nothing_is_violated_in_one_run() => Nothing_is_violated(1, 3);
+
     [Theory]
-    [InlineData(1, 3)]
+    [Trait("Category", "slow")]
     [InlineData(2, 3)]
     [InlineData(3, 3)]
     [InlineData(4, 3)]

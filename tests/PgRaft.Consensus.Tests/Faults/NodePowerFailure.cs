@@ -1,6 +1,6 @@
 // A whole node loses power at its syncs, with nothing or a random part of what was not synced
 // surviving: what it acknowledged, promised or voted is there after the restart. Some syncs are
-// tried in every test run, every one in turn by `make test-long`.
+// tried by `make test-all`, every one in turn by `make test-long`.
 //
 // The other files have the workloads: Voters, Snapshots, Membership, Founding, Leader.
 // Threading: one test at a time. Failure: the message says at which sync.
@@ -13,6 +13,7 @@ using Xunit;
 namespace PgRaft.Consensus.Tests.Faults;
 
 [Collection(FaultCollection.Name)]
+[Trait("Category", "slow")]
 public sealed class NodePowerFailureTests() : NodePowerFailure(everySync: false);
 
 [Collection(FaultCollection.Name)]

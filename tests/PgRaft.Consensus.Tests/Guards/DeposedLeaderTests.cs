@@ -18,7 +18,8 @@ public sealed class DeposedLeaderTests
         bool firstIsGone)
     {
         await using var network = new FaultyNetwork();
-        await using var cluster = await TestCluster.FoundAsync(3, network: network);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, network: network, electionTimeout: TestCluster.ElectionTimeoutMs);
         await cluster.PutAsync("k", "v");
         var (leader, _) = await cluster.RolesAsync();
         network.Isolate(leader.Address.NodeId, [1, 2, 3]);

@@ -12,7 +12,8 @@ public sealed class EarlierLifeTests
     [Fact]
     public async Task An_emptied_founder_takes_no_part_until_it_is_added_again()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (_, followers) = await cluster.RolesAsync();
         var emptied = followers[0];
         await EmptyAsync(emptied);
@@ -35,7 +36,8 @@ public sealed class EarlierLifeTests
     [Fact]
     public async Task A_follower_tells_it_when_the_leader_is_gone()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         await MetAsync(cluster, followers[1], followers[0]);
         await leader.StopAsync();

@@ -44,6 +44,7 @@ public sealed class LeaderReachTests
 
     // TCP would go on sending for 10 s.
     [Theory]
+    [Trait("Category", "timed")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_connection_that_was_forgotten_is_found_by_the_leader_s_heartbeats(
@@ -70,7 +71,8 @@ public sealed class LeaderReachTests
         }
 
         var clock = Stopwatch.StartNew();
-        var call = follower.ForwardToLeaderAsync(new byte[1], TestCluster.Limit).AsTask();
+        var limit = TestCluster.Limit;
+        var call = follower.ForwardToLeaderAsync(new byte[1], limit).AsTask();
         if (hasArrived)
         {
             await arrived.Task.WaitAsync(TestCluster.Limit);
@@ -79,7 +81,8 @@ public sealed class LeaderReachTests
 
         var error = await Assert.ThrowsAsync<PgraftException>(() => call);
         Assert.Equal(StatusCode.OutcomeUnknown, error.Code);
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(5));
+        Assert.False(limit.IsCancellationRequested, "The call ended by its own timeout.");
+        TimeLimit.Check("the answer", clock.Elapsed, TimeSpan.FromSeconds(5));
         answer.TrySetResult(new byte[1]);
         await follower.ForwardToLeaderAsync(new byte[1], TestCluster.Limit);
         Assert.Null(follower.Status.LeaderTrouble);

@@ -101,7 +101,8 @@ public sealed class LivenessGuardTests
     [Fact]
     public async Task Leadership_given_up_by_a_call_that_is_cancelled_is_taken_by_another()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var leader = await cluster.LeaderAsync();
         using var cancel = new CancellationTokenSource();
         ((LoggerFactoryForTests)cluster.Loggers).Heard = e =>
@@ -160,6 +161,7 @@ public sealed class LivenessGuardTests
 
     // One follower catches up slowly while the other misses a round: the rounds must go on.
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_slow_catch_up_does_not_hold_up_the_others()
     {
         await using var network = new FaultyNetwork();
@@ -169,7 +171,8 @@ public sealed class LivenessGuardTests
             SnapshotIntervalEntries = 1_000_000,
             BatchSizeEntries = 1,
         };
-        await using var cluster = await TestCluster.FoundAsync(3, runtime, network: network);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, runtime, network: network, electionTimeout: TestCluster.ElectionTimeoutMs);
         var slow = (await cluster.RolesAsync()).Followers[0];
         await slow.StopAsync();
         for (int i = 0; i < 20; i++)
@@ -200,7 +203,7 @@ public sealed class LivenessGuardTests
         var clock = System.Diagnostics.Stopwatch.StartNew();
         await cluster.UntilAsync(
             async () => await WriteAsync(await cluster.LeaderAsync(), "after"), "a write");
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(8));
+        TimeLimit.Check("a write", clock.Elapsed, TimeSpan.FromSeconds(8));
         Assert.True(slow.Node.Status.LastIndex < 900, "The catch-up was over before the write.");
     }
 

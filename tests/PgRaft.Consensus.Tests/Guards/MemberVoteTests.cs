@@ -68,6 +68,7 @@ public sealed class MemberVoteTests
     }
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_frozen_member_does_not_delay_an_election()
     {
         await using var frozen = await FakePeer.StartAsync(FakePeer.Silent);
@@ -81,7 +82,7 @@ public sealed class MemberVoteTests
         await Task.WhenAll(cluster.Nodes.Select(n => n.StartAsync(TestCluster.Limit)));
         var clock = Stopwatch.StartNew();
         var leader = await cluster.LeaderAsync();
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(8));
+        TimeLimit.Check("the election", clock.Elapsed, TimeSpan.FromSeconds(8));
         await leader.PutAsync("k", "v", TestCluster.Limit);
         var other = cluster.Nodes.Single(n => n != leader);
         await leader.PutAsync("k", "w", TestCluster.Limit);

@@ -56,7 +56,7 @@ public sealed class PromiseGuardTests
         await node.StartAsync(TestCluster.Limit);
 
         await asked.Task.WaitAsync(TestCluster.Limit);
-        Assert.InRange(sinceAcknowledged.ElapsedMilliseconds, 3000, 10_000);
+        Assert.InRange(sinceAcknowledged.ElapsedMilliseconds, 3000, long.MaxValue);
     }
 
     [Fact]

@@ -20,6 +20,7 @@ public sealed class StallGuardTests
     private const int IsDiskStalled = 113;
 
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_leader_whose_disk_stands_still_is_replaced_and_comes_back_as_a_follower()
     {
         // So long that a busy machine does not end the leadership first.
@@ -40,7 +41,7 @@ public sealed class StallGuardTests
         {
             next = await cluster.LeaderAsync(otherThan: leader);
             await next.PutAsync("after", "v", TestCluster.Limit);
-            Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(10));
+            TimeLimit.Check("a write", clock.Elapsed, TimeSpan.FromSeconds(10));
             await cluster.UntilAsync(
                 () => cluster.Said(IsDiskStalled).Count > 0, "the old leader to say why");
             Assert.False(leader.Node.Loop.HoldsLease, "The stalled node still holds a lease.");
@@ -184,6 +185,7 @@ public sealed class StallGuardTests
 
     // A leader that has given up comes again, each time with a connection and with entries.
     [Fact]
+    [Trait("Category", "timed")]
     public async Task An_append_for_a_disk_that_hangs_is_given_up()
     {
         await using var cluster = new TestCluster();
@@ -203,8 +205,9 @@ public sealed class StallGuardTests
             var clock = Stopwatch.StartNew();
             await Assert.ThrowsAsync<PeerUnavailableException>(
                 () => second.AppendAsync(1, 0, 0, LogFixture.Record(1, 1)));
-            Assert.InRange(
-                clock.ElapsedMilliseconds, 0, TestCluster.ElectionTimeoutMs + (2 * Latitude));
+            TimeLimit.Check(
+                "the refusal", clock.Elapsed,
+                TimeSpan.FromMilliseconds(TestCluster.ElectionTimeoutMs + (2 * Latitude)));
             Assert.False(hanging.IsCompleted);
         }
         finally
@@ -277,6 +280,7 @@ public sealed class StallGuardTests
 
     // One follower takes a snapshot slowly while the other misses a round: the rounds must go on.
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_slow_snapshot_does_not_hold_up_the_others()
     {
         await using var network = new FaultyNetwork();
@@ -285,7 +289,8 @@ public sealed class StallGuardTests
             MaxLogEntries = 0,
             SnapshotIntervalEntries = 40,
         };
-        await using var cluster = await TestCluster.FoundAsync(3, runtime, network: network);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, runtime, network: network, electionTimeout: TestCluster.ElectionTimeoutMs);
         var slow = (await cluster.RolesAsync()).Followers[0];
         await slow.StopAsync();
         await FillAsync(cluster, entries: 400, bytes: 100_000);
@@ -313,7 +318,7 @@ public sealed class StallGuardTests
         var clock = Stopwatch.StartNew();
         await cluster.UntilAsync(
             async () => await WriteAsync(await cluster.LeaderAsync(), "after"), "a write");
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, TimeSpan.FromSeconds(8));
+        TimeLimit.Check("a write", clock.Elapsed, TimeSpan.FromSeconds(8));
         Assert.Equal(0, slow.Node.Status.AppliedIndex);
         network.Heal();
         await cluster.UntilAsync(() => slow.Get("after") == "v", "the slow one to catch up");
@@ -324,7 +329,8 @@ public sealed class StallGuardTests
     [Fact]
     public async Task A_leader_notices_a_lost_majority_when_a_member_was_missing_before()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         await followers[0].StopAsync();
         long sent = leader.Node.Status.HeartbeatsSent;
@@ -373,7 +379,8 @@ public sealed class StallGuardTests
     [Fact]
     public async Task A_member_that_was_away_counts_in_the_next_term()
     {
-        await using var cluster = await TestCluster.FoundAsync(2);
+        await using var cluster = await TestCluster.FoundAsync(
+            2, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (leader, followers) = await cluster.RolesAsync();
         long term = leader.Node.Status.Term;
         await followers[0].StopAsync();

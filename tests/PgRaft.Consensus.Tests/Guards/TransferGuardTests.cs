@@ -51,6 +51,7 @@ public sealed class TransferGuardTests
     }
 
     [Theory]
+    [Trait("Category", "timed")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task A_target_that_dies_or_refuses_leaves_the_leader_leading(bool dies)
@@ -78,7 +79,9 @@ public sealed class TransferGuardTests
             ["leadership was not handed to node 2: node 1 leads now"],
             peer.Cluster.Said(NotHandedOver));
         await write;
-        Assert.InRange(clock.ElapsedMilliseconds, 0, peer.Cluster.ElectionTimeout * 3 / 2);
+        TimeLimit.Check(
+            "the write", clock.Elapsed,
+            TimeSpan.FromMilliseconds(peer.Cluster.ElectionTimeout * 3 / 2));
         Assert.Equal(term + 1, peer.Leader.Node.Status.Term);
         await peer.Leader.PutAsync("k", "after", TestCluster.Limit);
     }
@@ -237,6 +240,7 @@ public sealed class TransferGuardTests
     // The old leader's heartbeats go on until it learns of the election, and would restart the
     // follower's clock.
     [Fact]
+    [Trait("Category", "timed")]
     public async Task A_member_that_is_asked_stands_although_heartbeats_go_on()
     {
         await using var cluster = new TestCluster { ElectionTimeout = 2000 };
@@ -252,7 +256,9 @@ public sealed class TransferGuardTests
         Assert.True(await AskAsync(leader, 5, 0));
         await cluster.UntilAsync(() => cluster[1].Node.Status.Term > 5, "an election");
 
-        Assert.InRange(clock.ElapsedMilliseconds, 0, cluster.ElectionTimeout / 2);
+        TimeLimit.Check(
+            "the election", clock.Elapsed,
+            TimeSpan.FromMilliseconds(cluster.ElectionTimeout / 2));
         await stop.CancelAsync();
         await Task.WhenAll(beating);
     }

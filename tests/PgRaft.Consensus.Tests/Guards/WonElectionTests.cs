@@ -11,7 +11,8 @@ public sealed class WonElectionTests
     [Fact]
     public async Task A_term_of_which_the_log_has_no_entry_is_not_led()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var (_, followers) = await cluster.RolesAsync();
         var node = followers[0].Node;
         node.Log.ObserveTerm(node.Log.Term + 1000);

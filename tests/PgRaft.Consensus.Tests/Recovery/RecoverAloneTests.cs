@@ -59,7 +59,8 @@ public sealed class RecoverAloneTests
     [Fact]
     public async Task Those_left_behind_cannot_disturb_when_they_come_back()
     {
-        await using var cluster = await TestCluster.FoundAsync(3);
+        await using var cluster = await TestCluster.FoundAsync(
+            3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var survivor = await SurvivorAsync(cluster, keys: 1);
         await survivor.Node.RecoverAloneAsync(TestCluster.Limit);
         long term = survivor.Node.Status.Term;
