@@ -206,15 +206,15 @@ demo: setup ## show three servers elect, replicate and fail over (KEEP=1 leaves 
 
 # The scripts read TIER from the environment, where make puts it.
 run_tests = @$(TOP)/build/test-tools.sh $(1) && $(TOP)/build/setup.sh && \
-	$(MAKE) --no-print-directory -f $(TOP)/Makefile all && $(TOP)/build/test.sh --$(1)$(GIVE_BACK)
+	$(OWNER) check && $(TOP)/build/test.sh --$(1)$(GIVE_BACK)
 
-test: ## run the tests for every day, in 15 minutes (TIER="unit abi" runs some tiers)
+test: ## run the tests for every day, in 5 minutes (TIER="unit abi" runs some tiers)
 	$(call run_tests,everyday)
 
-test-all: ## run all other tests, and those on PostgreSQL 14 to 18, in 40 minutes; not test-long
+test-all: ## run all other tests, those on PostgreSQL 14 to 18, and verify, in 30 minutes; not test-long
 	$(call run_tests,slow)
 
-test-long: ## tests that take minutes each: idle memory and CPU, twenty failovers and starts, frozen leaders, large states, ten minutes of load at each distance and while members change, a power failure at every sync; not chaos, fault-runs
+test-long: ## limits on time, and tests that take minutes each: idle memory and CPU, twenty failovers and starts, frozen leaders, large states, ten minutes of load at each distance and while members change, a power failure at every sync; not chaos, fault-runs
 	$(call run_tests,long)
 
 mutations: check-dotnet ## take the guards out one by one; each must be missed by a test

@@ -1,20 +1,32 @@
 # shellcheck shell=bash
-# Which tests there are, and which of them `make test` runs and which `make test-all`.  To be
-# sourced after common.sh; does nothing by itself.
+# Which tests there are, which of them `make test` runs and which `make test-all`, and what may run
+# beside what.  To be sourced after common.sh; does nothing by itself.
 #
 # A tier is a test project, tests/PgRaft.NAME.Tests, by its lower-case name, or a script,
-# tests/NAME/run.sh.  Single tests that are seldom broken by a change, or take long, have the trait
-# Category=slow: `make test` leaves them out, and `make test-all` runs them and the slow tiers.
+# tests/NAME/run.sh.  Of the tier `cluster`, `make test` runs the cases in tests/everyday.txt; of the
+# others, all without the trait Category=slow.  `make test-all` runs the rest, and the other tiers.
 
-readonly EVERYDAY_TIERS=(unit engine server abi build regress cluster)
-readonly SLOW_TIERS=(unit engine server cluster chaos upgrade versions packages)
+# In each lane, tiers run in this order.
+readonly EVERYDAY_TIERS=(unit engine server abi regress cluster)
+readonly SLOW_TIERS=(unit engine server cluster chaos upgrade versions packages build verify)
 readonly LONG_TIERS=(unit engine cluster)
+
+# These have no timer that a busy processor could make late, and run in a lane of their own beside the
+# others.  Those run one after the other: their members elect a new leader when they wait too long.
+# shellcheck disable=SC2034
+readonly BACKGROUND_TIERS=(unit packages build verify)
 
 # On two cores, builds included.
 # shellcheck disable=SC2034
-readonly EVERYDAY_MINUTES=15
+readonly EVERYDAY_MINUTES=5
 # shellcheck disable=SC2034
-readonly SLOW_MINUTES=40
+readonly SLOW_MINUTES=30
+
+# word, list...
+is_among()
+{
+    [[ " ${*:2} " == *" $1 "* ]]
+}
 
 # Which set of tests the variable TIER asks for; the given one without it; "named" for names of tiers.
 chosen_set()
@@ -59,5 +71,19 @@ project_of_tier()
 # The script of a tier; fails when there is none.
 script_of_tier()
 {
-    [ -x "$PGRAFT_ROOT/tests/$1/run.sh" ] && printf '%s\n' "$PGRAFT_ROOT/tests/$1/run.sh"
+    local script=$PGRAFT_ROOT/tests/$1/run.sh
+    [ "$1" != verify ] || script=$PGRAFT_ROOT/build/verify.sh
+    [ -x "$script" ] && printf '%s\n' "$script"
+}
+
+# file: the tests that it lists, each by its class and the beginning of its name.
+listed_tests()
+{
+    sed 's/ *#.*//; /^$/d' "$1"
+}
+
+# option, file: that option of xunit for each of them, a word a line.
+options_for_listed()
+{
+    listed_tests "$2" | sed "s/.*/$1\n*.&*/"
 }

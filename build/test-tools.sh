@@ -19,7 +19,7 @@ needs_tools_of()
 {
     local tier
     for tier in "$@"; do
-        [[ " ${tiers[*]} " != *" $tier "* ]] || return 0
+        ! is_among "$tier" "${tiers[@]}" || return 0
     done
     return 1
 }
@@ -37,6 +37,9 @@ packages_missing()
     fi
     if [ "$chosen" != everyday ] && needs_tools_of cluster; then
         [ -x /usr/bin/chromium ] || printf 'chromium\n'
+    fi
+    if needs_tools_of verify; then
+        command -v shellcheck >/dev/null || printf 'shellcheck\n'
     fi
 }
 

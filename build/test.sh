@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests and sums up.
+# Builds what the tests need, runs them and sums up.
 #
 #   build/test.sh [--everyday | --slow | --long] [--tier NAME]... [--filter QUERY]
 #   TIER="NAME..." build/test.sh         (or TIER=everyday, slow, long)
@@ -7,180 +7,270 @@
 # --everyday (the default) and --slow are the two halves of the tests, --long what takes many minutes
 # and measures; build/test-tiers.sh says what belongs to each.  A tier that is named runs whole, but
 # for its long tests, unless a half or --long is given too.  --filter runs only test classes that match
-# (xunit's wildcards).
+# (xunit's wildcards), one after the other.
 #
-# The last line is `N passed, N failed, N skipped`.  Ends non-zero when a test
-# failed, a tier broke, or nothing ran.  Everything must be built first, which
-# `make test` sees to; test projects are built here.
+# There are two lanes.  Tiers with timers run one after the other, and mostly wait.  Builds and the
+# other tiers take the processor time that those leave.  With --long nothing runs beside anything.
+#
+# The last line is `N passed, N failed, N skipped`.  Ends non-zero when a test failed, a tier broke, or
+# nothing ran.
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/test-tiers.sh"
+. "$PGRAFT_ROOT/build/test-results.sh"
 
 readonly CONFIGURATION=Release
-readonly RESULTS=$PGRAFT_ROOT/artifacts/results
 
-# A test is named when it has run for so long. If it hangs, its tier ends after limit_of_tier.
+# A test is named when it has run for so long.  If it hangs, its tier ends after limit_of_tier.
 readonly SLOW_TEST_SECONDS=300
 
-# How many of the slowest tests are named at the end.
-readonly SLOWEST=10
+# How many classes of a tier two cores bear side by side.
+declare -rA AT_ONCE=([engine]=6 [cluster]=4 [chaos]=2 [upgrade]=2)
 
-# Tests of clusters mostly wait, so two cores bear several classes of them side by side.
-readonly ENGINE_TESTS_AT_ONCE=5
-readonly SERVER_TESTS_AT_ONCE=3
-readonly SLOW_SERVER_TESTS_AT_ONCE=2
+# Files of tests go there if it has so much room.
+readonly MEMORY=/dev/shm MEMORY_KB=$((4 * 1024 * 1024))
 
 # What `timeout` ends with.
 readonly TIMED_OUT=124
 
-passed=0
-failed=0
-skipped=0
-tier_began=0
-failures=()
 tiers=()
 set_of_tests=
 filters=()
+background=
+scratch=
+in_memory=
 
 # Whoever ends a server waits until it has been waited for. That is the business of the machine's
 # first process, and in some containers it attends to it once a second.
 waiter=()
 ! command -v tini >/dev/null || waiter=(tini -s --)
 
-add_results()
-{
-    passed=$((passed + $1))
-    failed=$((failed + $2))
-    skipped=$((skipped + $3))
-    say "== $4: $1 passed, $2 failed, $3 skipped, $((SECONDS - tier_began)) s"
-}
-
-# An attribute of the summary element of xunit's report; nothing when there is
-# no report.
-attribute()
-{
-    [ -f "$1" ] || return 0
-    sed -n "s/.*<assembly [^>]*[ ]$2=\"\([0-9]*\)\".*/\1/p" "$1" | head -n 1
-}
-
-# The failed tests in xunit's report, a line each.
-failed_tests()
-{
-    [ -f "$1" ] || return 0
-    awk -f "$PGRAFT_ROOT/build/test-failures.awk" "$1"
-}
-
-# For a tier that was ended because it hung.
-name_unfinished()
-{
-    local name
-    failures+=("$1 did not end within its time")
-    while read -r name; do
-        failures+=("$name (had not ended)")
-    done <"$RESULTS/$1.unfinished"
-}
-
-# Seconds and names of the slowest tests of this run, over all tiers.
-name_slowest()
-{
-    local tier
-    for tier in "${tiers[@]}"; do
-        [ ! -f "$RESULTS/$tier.xml" ] || grep -o '<test [^>]*>' "$RESULTS/$tier.xml" |
-            sed -n 's/.* name="\([^"]*\)".* time="\([0-9.]*\)".*/\2\t\1/p'
-    done | sort -rn | sed 's/\\*&quot;/"/g; s/&lt;/</g; s/&gt;/>/g; s/&amp;/\&/g' |
-        awk -F '\t' -v most="$SLOWEST" 'NR <= most { printf "slow: %4.0f s  %s\n", $1, $2 }' >&2
-}
-
-# A run that ends badly without naming a failed test (a crash, a class that
-# does not load) counts as one failure.
-count_project()
-{
-    local report=$1 status=$2 tier=$3 pass fail skip errors
-    pass=$(attribute "$report" passed)
-    fail=$(attribute "$report" failed)
-    skip=$(attribute "$report" skipped)
-    errors=$(attribute "$report" errors)
-    fail=$((${fail:-0} + ${errors:-0}))
-    if [ "$fail" -eq 0 ] && { [ "$status" -ne 0 ] || [ -z "$pass" ]; }; then
-        fail=1
-    fi
-    mapfile -t -O "${#failures[@]}" failures < <(failed_tests "$report")
-    add_results "${pass:-0}" "$fail" "${skip:-0}" "$tier"
-}
-
 # Several times what a tier takes on two cores; none for the long tests.
 limit_of_tier()
 {
     case $set_of_tests,$1 in
         long,*) echo 0 ;;
-        *,cluster | *,versions) echo 3000 ;;
-        *) echo 900 ;;
+        *,engine | *,server | *,abi | *,regress) echo 900 ;;
+        *) echo 3000 ;;
     esac
 }
 
-# All together build in a third of the time; of some, each builds what it needs. What does not build
-# is told by its tier.
-build_all()
+# name, command...: runs it for whichever lane asks first, and prints what it printed.
+once()
 {
-    [ ${#tiers[@]} -gt 3 ] || return 0
-    say "== building all tests"
-    dotnet build "$PGRAFT_ROOT/PgRaft.sln" -c "$CONFIGURATION" --nologo -v quiet >/dev/null 2>&1 ||
-        say "== not all of them build"
+    local name=$1
+    shift
+    (
+        flock 9
+        if [ ! -f "$scratch/$name.status" ]; then
+            local status=0 began=$SECONDS
+            "$@" >"$scratch/$name.out" 2>"$RESULTS/$name.log" </dev/null 9>&- || status=$?
+            echo "$status" >"$scratch/$name.status"
+            [ "$status" -eq 0 ] || cat "$scratch/$name.out" "$RESULTS/$name.log" >&2
+            say "== $name: ended with $status, $((SECONDS - began)) s"
+        fi
+        cat "$scratch/$name.out"
+        return "$(cat "$scratch/$name.status")"
+    ) 9>"$scratch/$name.lock"
+}
+
+# The analyzers have seen these sources.
+stage_release()
+{
+    once "stage-$1" nice env RunAnalyzers=false "$PGRAFT_ROOT/build/stage-$1.sh"
+}
+
+# Gets what a tier needs besides its own project.  Those with real servers share one private PostgreSQL.
+prepare_tier()
+{
+    is_among "$1" abi regress cluster chaos upgrade versions packages build || return 0
+    PGRAFT_BINDIR=$(once stage nice "$PGRAFT_ROOT/build/stage.sh") || return
+    export PGRAFT_BINDIR
+    case $1 in
+        upgrade)
+            PGRAFT_NEXT_BINDIR=$(stage_release next) || return
+            PGRAFT_PREVIOUS_BINDIR=$(stage_release previous) || return
+            export PGRAFT_NEXT_BINDIR PGRAFT_PREVIOUS_BINDIR
+            ;;
+        versions) once stage-versions nice "$PGRAFT_ROOT/tests/versions/run.sh" --stage >/dev/null ;;
+    esac
+}
+
+# All together build in a third of the time, and no project is built while another lane builds.
+build_tests()
+{
+    local tier project
+    local -a projects=()
+    for tier in "${tiers[@]}"; do
+        if project=$(project_of_tier "$tier"); then
+            projects+=("tests/$project")
+        elif [ "$tier" = versions ]; then
+            projects+=(tests/PgRaft.Cluster.Tests tests/PgRaft.Upgrade.Tests)
+        fi
+    done
+    [ ${#projects[@]} -le 2 ] || projects=(PgRaft.sln)
+    for project in ${projects[@]+"${projects[@]}"}; do
+        say "== building $project"
+        dotnet build "$PGRAFT_ROOT/$project" -c "$CONFIGURATION" --nologo -v quiet \
+            >"$RESULTS/building.log" 2>&1 || { cat "$RESULTS/building.log" >&2 && return 1; }
+    done
+    say "== built: $SECONDS s"
+}
+
+# tier: which of its tests are run, and how many at once, a word a line, for xunit.
+options_of_tier()
+{
+    case $set_of_tests,$1 in
+        # Live, because what they measure is told by tests that pass.
+        long,*)
+            printf '%s\n' -trait Category=long -trait Category=timed -parallelMode none -showLiveOutput
+            return
+            ;;
+        everyday,cluster) options_for_listed -method "$PGRAFT_ROOT/tests/everyday.txt" ;;
+        slow,cluster) options_for_listed -method- "$PGRAFT_ROOT/tests/everyday.txt" ;;
+        everyday,*) printf '%s\n' -trait- Category=slow ;;
+        slow,*) ! is_among "$1" "${EVERYDAY_TIERS[@]}" || printf '%s\n' -trait Category=slow ;;
+    esac
+    printf '%s\n' -trait- Category=long
+    [ -z "${AT_ONCE[$1]:-}" ] || [ ${#filters[@]} -gt 0 ] ||
+        printf '%s\n' -parallelMode collections -maxThreads "${AT_ONCE[$1]}"
+}
+
+# tier, command...
+run_limited()
+{
+    local tier=$1
+    local -a command=(timeout --kill-after=10 "$(limit_of_tier "$1")" ${waiter[@]+"${waiter[@]}"})
+    shift
+
+    # Not those with servers, which have deadlines.
+    ! is_among "$tier" unit verify || command+=(nice)
+
+    # A flush of one test would hold up the members of all others.  A case of each feature, the
+    # upgrades and all that measures have a real disk.
+    case $set_of_tests,$tier in
+        long,* | everyday,cluster | *,upgrade | *,packages | *,build | *,verify) ;;
+        *) [ -z "$in_memory" ] || command+=(env "TMPDIR=$in_memory") ;;
+    esac
+    "${command[@]}" "$@" </dev/null 2>&1
 }
 
 run_project()
 {
-    local tier=$1 project=$2 report=$RESULTS/$1.xml status=0 output
+    local tier=$1 project=$2 status=0 name
     local -a options
     mapfile -t options < <(options_of_tier "$tier")
-    rm -f "$report"
-    say "== $tier: building"
-    if ! output=$(dotnet build "$PGRAFT_ROOT/tests/$project" -c "$CONFIGURATION" --nologo 2>&1); then
-        say "$output"
-        add_results 0 1 0 "$tier (does not build)"
-        return
-    fi
-    say "== $tier: running"
-    timeout --kill-after=10 "$(limit_of_tier "$tier")" ${waiter[@]+"${waiter[@]}"} \
-        "$PGRAFT_ROOT/tests/$project/bin/$CONFIGURATION/net10.0/$project" -noLogo -noColor \
+
+    # Profiles for the compiler and threads that spin cost more than they save in so short a run.
+    [ "$set_of_tests" = long ] || export DOTNET_TieredPGO=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
+    run_limited "$tier" "$PGRAFT_ROOT/tests/$project/bin/$CONFIGURATION/net10.0/$project" -noLogo -noColor \
         -reporter verbose -longRunning "$SLOW_TEST_SECONDS" \
-        "${options[@]}" ${filters[@]+"${filters[@]}"} -result-xml "$report" </dev/null 2>&1 |
+        "${options[@]}" ${filters[@]+"${filters[@]}"} -result-xml "$RESULTS/$tier.xml" |
         awk -v tier="$tier" -v unfinished="$RESULTS/$tier.unfinished" \
             -f "$PGRAFT_ROOT/build/test-progress.awk" >&2 || status=$?
-    [ "$status" -ne "$TIMED_OUT" ] || name_unfinished "$tier"
-    count_project "$report" "$status" "$tier"
+    if [ "$status" -eq "$TIMED_OUT" ]; then
+        add_failure "$tier" "$tier did not end within its time"
+        while read -r name; do
+            add_failure "$tier" "$name (had not ended)"
+        done <"$RESULTS/$tier.unfinished"
+    fi
+    count_project "$tier" "$status"
 }
 
-# The script's own last line says what it counted.
 run_script()
 {
-    local tier=$1 script=$2 output=$RESULTS/$1.txt status=0 line
-    say "== $tier: running"
-    timeout --kill-after=10 "$(limit_of_tier "$tier")" "$script" </dev/null 2>&1 \
-        | tee "$output" >&2 || status=$?
-    line=$(tail -n 1 "$output")
-    if [[ $line =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed,\ ([0-9]+)\ skipped$ ]]; then
-        if [ "$status" -ne 0 ] && [ "${BASH_REMATCH[2]}" -eq 0 ]; then
-            add_results "${BASH_REMATCH[1]}" 1 "${BASH_REMATCH[3]}" "$tier (ended with $status)"
-        else
-            add_results "${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}" "${BASH_REMATCH[3]}" "$tier"
-        fi
-    else
-        add_results 0 1 0 "$tier (no result)"
-    fi
+    local status=0
+    run_limited "$1" "$2" | tee "$RESULTS/$1.txt" >&2 || status=$?
+    count_script "$1" "$status"
 }
 
-run_tier()
+run_tests_of()
 {
     local project script
-    tier_began=$SECONDS
+    say "== $1: running"
     if project=$(project_of_tier "$1"); then
         run_project "$1" "$project"
     elif script=$(script_of_tier "$1"); then
         run_script "$1" "$script"
     else
-        add_results 0 1 0 "$1 (no such tier)"
+        add_failure "$1" "there is no tier $1"
     fi
+}
+
+run_tier()
+{
+    local TIMEFORMAT='%R %U %S'
+    if prepare_tier "$1"; then
+        (time run_tests_of "$1" 2>&3) 3>&2 2>"$RESULTS/$1.time" || :
+    else
+        add_failure "$1" "what $1 needs cannot be built"
+    fi
+    tell_tier "$1"
+}
+
+runs_in_background()
+{
+    [ "$set_of_tests" != long ] && is_among "$1" "${BACKGROUND_TIERS[@]}"
+}
+
+# First what the other lane will wait for.  A failure there is told by the tier.
+run_background_lane()
+{
+    local tier
+    for tier in "${tiers[@]}"; do
+        prepare_tier "$tier" || :
+    done
+    for tier in "${tiers[@]}"; do
+        ! runs_in_background "$tier" || run_tier "$tier"
+    done
+}
+
+run_lanes()
+{
+    local tier
+    set -m
+    run_background_lane </dev/null &
+    background=$!
+    set +m
+    [ "$set_of_tests" != long ] || wait
+    for tier in "${tiers[@]}"; do
+        runs_in_background "$tier" || run_tier "$tier"
+    done
+    wait
+    background=
+}
+
+# Children first: `timeout` makes a process group of its own.
+end_tree()
+{
+    local child
+    for child in $(ps -o pid= --ppid "$1"); do
+        end_tree "$child"
+    done
+    kill "$1" 2>/dev/null || :
+}
+
+make_scratch()
+{
+    scratch=$(mktemp -d)
+    if [ -z "${TMPDIR:-}" ] && [ -w "$MEMORY" ] && ! findmnt -no OPTIONS "$MEMORY" | grep -qw noexec &&
+        [ "$(df -Pk "$MEMORY" | awk 'NR == 2 { print $4 }')" -ge "$MEMORY_KB" ]; then
+        in_memory=$(mktemp -d "$MEMORY/t.XXXX")
+        chmod 1777 "$in_memory"
+    fi
+}
+
+finish()
+{
+    if [ -n "$background" ]; then
+        kill -STOP -- "-$background" 2>/dev/null || :
+        end_tree "$background"
+        kill -CONT -- "-$background" 2>/dev/null || :
+        wait
+    fi
+    rm -rf -- "$scratch" ${in_memory:+"$in_memory"}
+    [ -z "$PGRAFT_STAGE_IS_TEMPORARY" ] || rm -rf -- "$PGRAFT_STAGE-previous"
+    remove_temporary_stage
 }
 
 parse_options()
@@ -212,62 +302,22 @@ choose_tests()
     fi
 }
 
-# tier: which of its tests are run, a line each, for xunit.
-options_of_tier()
-{
-    case $set_of_tests in
-        # Live, because what they measure is told by tests that pass.
-        long) printf '%s\n' -trait Category=long -showLiveOutput && return ;;
-        everyday) printf '%s\n' -trait- Category=slow ;;
-        slow) [[ " ${EVERYDAY_TIERS[*]} " != *" $1 "* ]] || printf '%s\n' -trait Category=slow ;;
-    esac
-    printf '%s\n' -trait- Category=long
-    case $set_of_tests,$1 in
-        long,*) ;;
-        everyday,cluster) printf '%s\n' -parallelMode collections -maxThreads "$SERVER_TESTS_AT_ONCE" ;;
-        slow,cluster) printf '%s\n' -parallelMode collections -maxThreads "$SLOW_SERVER_TESTS_AT_ONCE" ;;
-        *,engine) printf '%s\n' -maxThreads "$ENGINE_TESTS_AT_ONCE" ;;
-    esac
-}
-
-# The tiers with real servers share one private PostgreSQL.
-stage_if_needed()
-{
-    case " ${tiers[*]} " in
-        *" regress "* | *" cluster "* | *" chaos "* | *" upgrade "*)
-            choose_stage
-            trap remove_temporary_stage EXIT
-            PGRAFT_BINDIR=$("$PGRAFT_ROOT/build/stage.sh") || die "staging failed"
-            export PGRAFT_BINDIR
-            ;;
-    esac
-    case " ${tiers[*]} " in
-        *" upgrade "*)
-            PGRAFT_NEXT_BINDIR=$("$PGRAFT_ROOT/build/stage-next.sh") || die "staging failed"
-            export PGRAFT_NEXT_BINDIR
-            ;;
-    esac
-}
-
 main()
 {
-    local tier name
     parse_options "$@"
     choose_tests
-    mkdir -p "$RESULTS"
-    stage_if_needed
-    build_all
-    for tier in "${tiers[@]}"; do
-        run_tier "$tier"
-    done
-    name_slowest
-
-    # Last, where a log that is cut off still shows them.
-    for name in ${failures[@]+"${failures[@]}"}; do
-        say "FAILED: $name"
-    done
-    printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
-    [ "$failed" -eq 0 ] && [ "$passed" -gt 0 ]
+    [ "$set_of_tests" = long ] || export PGRAFT_TIME_LIMITS=${PGRAFT_TIME_LIMITS:-off}
+    forget_results "${tiers[@]}"
+    choose_stage
+    make_scratch
+    trap finish EXIT
+    if ! build_tests; then
+        say "FAILED: the tests do not build"
+        printf '0 passed, 1 failed, 0 skipped\n'
+        return 1
+    fi
+    run_lanes
+    sum_up "${tiers[@]}"
 }
 
 main "$@"

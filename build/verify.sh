@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Checks the tree without writing to it: formatting, layering, banned calls,
 # lengths, the C compiler's opinion, shell scripts, docker files.  One line a
-# check; what is wrong follows it.  Ends non-zero when any check fails.
+# check; what is wrong follows it.  The last line is
+# `N passed, N failed, 0 skipped`; ends non-zero when any check fails.
 #
 #   build/verify.sh [CHECK]...     (default: all; names as printed)
 #
@@ -9,6 +10,7 @@
 # shellcheck disable=SC2046
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+. "$PGRAFT_ROOT/build/test-tiers.sh"
 cd "$PGRAFT_ROOT"
 
 readonly MAX_FUNCTION_LINES=70
@@ -17,7 +19,7 @@ readonly MAX_FILE_LINES=500
 readonly MAX_LINE_COLUMNS=100
 
 readonly CHECKS=(layering shim_layering banned versions function_length median_length file_length line_length
-    test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations format)
+    test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations test_lists format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
 # directories (after --).
@@ -262,6 +264,19 @@ check_mutations()
     tests/mutations/run.sh --check
 }
 
+# A test that was renamed would drop out of its list unseen.
+check_test_lists()
+{
+    local list name bad=0
+    for list in tests/everyday.txt tests/versions/roles.txt; do
+        for name in $(listed_tests "$list"); do
+            sources "${name%.*}.cs" -- tests/PgRaft.Cluster.Tests | xargs -r cat | grep -c " ${name#*.}" >/dev/null ||
+                { echo "$list: there is no test $name"; bad=1; }
+        done
+    done
+    return "$bad"
+}
+
 check_format()
 {
     dotnet format PgRaft.sln --verify-no-changes --severity warn --exclude tests/abi
@@ -286,9 +301,10 @@ main()
     fi
     for check in "$@"; do
         declare -F "check_$check" >/dev/null || die "no such check: $check"
-        run_check "$check" || bad=1
+        run_check "$check" || bad=$((bad + 1))
     done
-    return "$bad"
+    printf '%d passed, %d failed, 0 skipped\n' $(($# - bad)) "$bad"
+    [ "$bad" -eq 0 ]
 }
 
 main "$@"

@@ -2,20 +2,24 @@
 # Proves pgraft on the major versions of PostgreSQL that the other tests do not run on.
 #
 #   tests/versions/run.sh [VERSION]...     (default: all supported ones but PG_CONFIG's)
+#   tests/versions/run.sh --stage          only installs them, and builds the shim for each
 #
 # On each: the shim builds without a warning, a private copy of PostgreSQL loads it, the SQL tier is
-# green, and so are the tests on real servers that are marked with the category `versions`.  Then
+# green, and so are the tests on real servers that are marked with the category `versions`.  On a
+# version between the oldest and the newest, unless it is named, those in roles.txt run instead.  Then
 # members of several versions form one cluster, and one of them is upgraded with pg_upgrade.
 #
-# Two versions at a time, because most of a test is waiting.  The core library and the test projects
-# are built once.  What each version printed is in artifacts/results/versions-VERSION.txt, and shown
-# where something failed.  The last line is `N passed, N failed, N skipped`.
+# Two versions at a time, because most of a test is waiting.  With PGRAFT_BINDIR the core library and the
+# test projects must be built.  What each version printed is in
+# artifacts/results/versions-VERSION.txt, and shown where something failed.  The
+# last line is `N passed, N failed, N skipped`.
 
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
+. "$PGRAFT_ROOT/build/test-tiers.sh"
 
 readonly SUPPORTED=(14 15 16 17 18)
-readonly AT_ONCE=2
-readonly LIMIT_SECONDS=600
+readonly AT_ONCE=2 CLASSES_AT_ONCE=2
+readonly LIMIT_SECONDS=1200
 readonly RESULTS=$PGRAFT_ROOT/artifacts/results
 readonly LAST_LINE='^([0-9]+) passed, ([0-9]+) failed, ([0-9]+) skipped$'
 readonly XUNIT_LINE='Total: ([0-9]+), Errors: ([0-9]+), Failed: ([0-9]+), Skipped: ([0-9]+)'
@@ -34,14 +38,16 @@ main_version()
     "$PG_CONFIG" --version | sed 's/[^0-9]*\([0-9]*\).*/\1/'
 }
 
+# Those that take longest first.
 other_versions()
 {
-    printf '%s\n' "${SUPPORTED[@]}" | grep -vx "$(main_version)"
+    printf '%s\n' "${SUPPORTED[-1]}" "${SUPPORTED[@]:0:${#SUPPORTED[@]}-1}" | grep -vx "$(main_version)"
 }
 
 build_once()
 {
     local project
+    [ -z "${PGRAFT_BINDIR:-}" ] || return 0
     make -C "$PGRAFT_ROOT" --no-print-directory core
     for project in PgRaft.Cluster.Tests PgRaft.Upgrade.Tests; do
         dotnet build "$PGRAFT_ROOT/tests/$project" -c Release --nologo -v quiet
@@ -54,19 +60,28 @@ run_tests()
     local project=$1
     shift
     timeout --foreground --kill-after=10 "$LIMIT_SECONDS" \
-        "$PGRAFT_ROOT/tests/$project/bin/Release/net10.0/$project" -noLogo -noColor "$@" </dev/null
+        "$PGRAFT_ROOT/tests/$project/bin/Release/net10.0/$project" -noLogo -noColor \
+        -parallelMode collections -maxThreads "$CLASSES_AT_ONCE" "$@" </dev/null
 }
 
 # The report's line `staged: BINDIR` tells where the private copy is.
-test_version()
+stage_version()
 {
     PG_CONFIG=$("$PGRAFT_ROOT/build/postgres.sh" "$1") || return
     export PG_CONFIG PGRAFT_STAGE=$PGRAFT_STAGE-versions/$1
     PGRAFT_BINDIR=$("$PGRAFT_ROOT/build/stage.sh") || return
     export PGRAFT_BINDIR
     printf 'staged: %s\n' "$PGRAFT_BINDIR"
+}
+
+test_version()
+{
+    local -a cases=(-trait Category=versions)
+    is_among "$1" "${whole[@]}" ||
+        mapfile -t cases < <(options_for_listed -method "$PGRAFT_ROOT/tests/versions/roles.txt")
+    stage_version "$1" || return
     "$PGRAFT_ROOT/tests/regress/run.sh" || :
-    run_tests PgRaft.Cluster.Tests -trait Category=versions
+    run_tests PgRaft.Cluster.Tests "${cases[@]}" -trait- Category=long
 }
 
 # name, parts: adds up what the report of that name says; a part without a result has failed.
@@ -128,7 +143,7 @@ test_versions()
 test_together()
 {
     local version bindir
-    PGRAFT_BINDIR=$("$PGRAFT_ROOT/build/stage.sh") || return
+    PGRAFT_BINDIR=${PGRAFT_BINDIR:-$("$PGRAFT_ROOT/build/stage.sh")} || return
     PGRAFT_BINDIRS=$(main_version)=$PGRAFT_BINDIR
     for version in "$@"; do
         bindir=$(sed -n 's/^staged: //p' "$(report_of "$version")")
@@ -140,11 +155,20 @@ test_together()
 
 main()
 {
-    local -a versions=("$@")
+    local version
+    local -a versions=("$@") whole=("${SUPPORTED[0]}" "${SUPPORTED[-1]}" "$@")
     [ $# -gt 0 ] || mapfile -t versions < <(other_versions)
     mkdir -p "$RESULTS"
     choose_stage
     trap end_all EXIT
+    if [ "${1:-}" = --stage ]; then
+        for version in $(other_versions); do
+            (stage_version "$version")
+        done
+        return
+    fi
+    export DOTNET_TieredPGO=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
+    export PGRAFT_TIME_LIMITS=${PGRAFT_TIME_LIMITS:-off}
     build_once >&2
     test_versions "${versions[@]}"
     if [ ${#versions[@]} -ge 2 ]; then

@@ -1,0 +1,44 @@
+# shellcheck shell=bash disable=SC2154
+# The lanes of build/test.sh, with stand-ins for the tiers and the stage.  Sourced by run.sh.
+
+# path, commands
+stand_in()
+{
+    mkdir -p "$(dirname "$1")"
+    printf '#!/bin/sh\n%s\n' "$2" >"$1"
+    chmod +x "$1"
+}
+
+runner_tree()
+{
+    mkdir -p tree/build
+    cp "$PGRAFT_ROOT"/build/{common.sh,test*} tree/build/
+    stand_in tree/build/stage.sh "echo staged >>'$PWD/events'; echo /staged/bin"
+}
+
+# Each of the two tiers ends only when the other has begun.
+test_lanes_run_side_by_side_with_one_stage_and_a_failure_in_either_counts()
+{
+    local meet="touch '$PWD'/\$me; timeout 60 sh -c \"until [ -e '$PWD'/\$other ]; do sleep 0.1; done\""
+    runner_tree
+    stand_in tree/tests/regress/run.sh "me=a other=b; $meet && [ \$PGRAFT_BINDIR = /staged/bin ] &&
+        echo '2 passed, 0 failed, 1 skipped'"
+    stand_in tree/tests/packages/run.sh "me=b other=a; $meet && echo '3 passed, 1 failed, 0 skipped'"
+    refuse '5 passed, 1 failed, 1 skipped' tree/build/test.sh --tier regress --tier packages
+    [[ $output == *'FAILED: packages'* ]] || fail "does not name the tier"
+    [ "$(cat events)" = staged ] || fail "staged: $(cat events)"
+}
+
+test_a_tier_without_a_result_has_failed_whatever_an_earlier_run_found()
+{
+    runner_tree
+    stand_in tree/tests/packages/run.sh "echo '1 passed, 0 failed, 0 skipped'"
+    succeed tree/build/test.sh --tier packages
+    stand_in tree/tests/packages/run.sh "echo '1 passed, 0 failed, 0 skipped'; exit 3"
+    refuse '1 passed, 1 failed' tree/build/test.sh --tier packages
+    stand_in tree/tests/packages/run.sh "exit 0"
+    refuse '0 passed, 1 failed' tree/build/test.sh --tier packages
+    stand_in tree/build/stage.sh "echo no stage >&2; exit 1"
+    refuse 'FAILED: what packages needs cannot be built' tree/build/test.sh --tier packages
+    refuse 'FAILED: there is no tier none' tree/build/test.sh --tier none
+}
