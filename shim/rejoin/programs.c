@@ -109,12 +109,23 @@ offer_service(const char *text)
 }
 
 /*
+ * PR_SET_PDEATHSIG does not reach the process that pg_basebackup forks.  So the kernel is
+ * told to kill the whole group when the postmaster's end of a pipe is closed.
+ */
+static bool
+end_group_with(const int lifeline[2])
+{
+	return close(lifeline[1]) == 0 && fcntl(lifeline[0], F_SETOWN, -getpid()) == 0 &&
+		fcntl(lifeline[0], F_SETSIG, SIGKILL) == 0 && fcntl(lifeline[0], F_SETFL, O_ASYNC) == 0;
+}
+
+/*
  * The postmaster blocks and ignores signals that a program needs.  And if the
  * postmaster is killed, the program must not go on changing a data directory that
- * another postmaster may open.  pg_basebackup forks, so it gets a process group.
+ * another postmaster may open.
  */
 PGRAFT_NORETURN static void
-become_program(const PgraftProgram *program, int output, pid_t parent)
+become_program(const PgraftProgram *program, int output, pid_t parent, const int lifeline[2])
 {
 	char	  **argv = palloc0((list_length(program->arguments) + 2) * sizeof(char *));
 	sigset_t	none;
@@ -127,6 +138,7 @@ become_program(const PgraftProgram *program, int output, pid_t parent)
 	foreach(cell, program->environment)
 		(void) putenv(lfirst(cell));
 	(void) setsid();
+	(void) end_group_with(lifeline);
 	for (int signo = 1; signo < NSIG; signo++)
 		(void) signal(signo, SIG_DFL);
 	sigemptyset(&none);
@@ -159,7 +171,6 @@ wait_for_program(const PgraftProgram *program, pid_t child)
 	keep_lock_file();
 	if (ended == child && status == 0)
 		return true;
-	(void) kill(-child, SIGKILL);
 	pgraft_exit_if_stopped();
 	ereport(LOG, (errmsg("pgraft: %s failed: %s", program->name, wait_result_to_str(status))));
 	return false;
@@ -173,12 +184,19 @@ pgraft_run_program(const PgraftProgram *program)
 {
 	int			output = program->output == NULL ? -1 : memfd_create("pgraft output", MFD_CLOEXEC);
 	pid_t		parent = getpid();
-	pid_t		child = program->output != NULL && output < 0 ? -1 : fork();
+	int			lifeline[2];
+	bool		has_pipe = (program->output == NULL || output >= 0) && pipe(lifeline) == 0;
+	pid_t		child = has_pipe ? fork() : -1;
 	bool		is_done;
 
 	if (child == 0)
-		become_program(program, output, parent);
+		become_program(program, output, parent, lifeline);
 	is_done = child < 0 ? pgraft_file_failed("start", program->name) : wait_for_program(program, child);
+	if (has_pipe)
+	{
+		close(lifeline[0]);
+		close(lifeline[1]);
+	}
 	if (output >= 0)
 	{
 		is_done = is_done && lseek(output, 0, SEEK_SET) == 0 && pgraft_read_rest(output, program->output);

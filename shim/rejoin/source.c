@@ -275,7 +275,9 @@ pgraft_find_source(const char *conninfo, bool may_be_later, char **refusal)
 			*refusal = NULL;
 			return source;
 		}
-		if (difference != NULL && *refusal == NULL)
+		if (difference != NULL && source->identity.epoch > pgraft_expected_identity().epoch)
+			*refusal = "the primary has changed meanwhile";
+		else if (difference != NULL && *refusal == NULL)
 			*refusal = psprintf("the server at %s port %s is not this cluster's primary: %s; check pgraft.replication_address of the members",
 								host, port, difference);
 	}
