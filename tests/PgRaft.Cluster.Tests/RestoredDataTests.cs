@@ -133,6 +133,7 @@ public sealed class RestoredDataTests : ServerTest
         await MarkedAsync(old, old, standby);
         var cancellation = TestContext.Current.CancellationToken;
         string early = await File.ReadAllTextAsync(MarkOf(standby), cancellation);
+        await CheckFormatAsync(standby, early);
 
         // A crash, and then a rewind.
         await old.ExecuteAsync("INSERT INTO probe SELECT generate_series(1, 10000)");
@@ -234,9 +235,29 @@ public sealed class RestoredDataTests : ServerTest
     private static string MarkOf(TestServer server) =>
         Path.Combine(server.DirectoryBeside, "wal_mark");
 
+    // The golden line was written by release 1.2, and the server's is made by the same rules.
+    private static async Task CheckFormatAsync(TestServer server, string mark)
+    {
+        string golden = await File.ReadAllTextAsync(
+            Path.Combine(TestRun.Top, "tests/PgRaft.Cluster.Tests/golden/wal_mark_v1.txt"));
+        foreach (string line in new[] { golden, mark })
+        {
+            Assert.Matches(@"^\d{20} 00000001 [0-9A-F]{16} [0-9A-F]{8} [0-9A-F]{8}\n\z", line);
+            Assert.Equal(Checksum(line[..55].Select(c => (byte)c)), line[56..64]);
+        }
+
+        byte[] wal = await File.ReadAllBytesAsync(
+            Path.Combine(server.DataDirectory, "pg_wal", $"0000000100000000{SegmentOf(mark)}"));
+        int end = (int)((PositionIn(mark) - 1) % wal.Length) + 1;
+        Assert.Equal(Checksum(wal[((end - 1) & ~8191)..end]), mark[47..55]);
+
+        static string Checksum(IEnumerable<byte> bytes) =>
+            $"{~bytes.Aggregate(~0U, System.Numerics.BitOperations.Crc32C):X8}";
+    }
+
     private static long PositionIn(string mark) => Convert.ToInt64(mark.Split(' ')[2], 16);
 
-    private static string SegmentOf(string mark) => $"{PositionIn(mark) >> 24:X8}";
+    private static string SegmentOf(string mark) => $"{(PositionIn(mark) - 1) >> 24:X8}";
 
     private static string SegmentAfter(string mark) => $"0/{(PositionIn(mark) >> 24) + 1:X}000000";
 

@@ -51,6 +51,9 @@ public sealed class RewindGapTests : ServerTest
             $"the primary has removed segment {fork}",
             async () =>
             {
+                await primary.ExecuteAsync(
+                    "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
+                        + "WHERE slot_name = 'pgraft_1'");
                 await primary.ExecuteAsync("INSERT INTO probe VALUES (2); SELECT pg_switch_wal()");
                 await primary.ExecuteAsync("INSERT INTO probe VALUES (2)");
                 await cluster.FollowedAsync(primary);
