@@ -14,6 +14,7 @@
  * On failure: a worker that does not answer is a finding.  One that stops while it
  * is asked is an error, as everywhere.
  */
+#include "shared/archive_status.h"
 #include "sql/sql.h"
 
 #include "utils/builtins.h"
@@ -86,6 +87,17 @@ add_of_core(ReturnSetInfo *rsinfo)
 		add(rsinfo, findings[i], NULL);
 }
 
+/* They change with time, so the worker's list of the last reload cannot have them. */
+static void
+add_of_archive(ReturnSetInfo *rsinfo)
+{
+	int32		count;
+	PgraftFinding *findings = pgraft_judge_archive(&count);
+
+	for (int32 i = 0; i < count; i++)
+		add(rsinfo, findings[i], NULL);
+}
+
 Datum
 pgraft_get_findings(PG_FUNCTION_ARGS)
 {
@@ -101,5 +113,6 @@ pgraft_get_findings(PG_FUNCTION_ARGS)
 		add_of_core(rsinfo);
 	else
 		add_without_worker(rsinfo, worker);
+	add_of_archive(rsinfo);
 	return (Datum) 0;
 }
