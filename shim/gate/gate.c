@@ -37,6 +37,7 @@
 #include "replication/logicalworker.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
+#include "storage/proc.h"
 #include "tcop/utility.h"
 
 /* In data_dir: what the core remembers of the database's role while it is managed. */
@@ -278,8 +279,13 @@ has_something_to_commit(void)
 }
 
 static pg_noinline void
-at_event_of_counted(XactEvent event)
+at_event_of_writer(XactEvent event)
 {
+	if (!is_counted && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) &&
+		has_something_to_commit())
+		begin_commit();
+	if (!is_counted)
+		return;
 	switch (event)
 	{
 		case XACT_EVENT_PRE_COMMIT:
@@ -301,14 +307,12 @@ at_event_of_counted(XactEvent event)
 	}
 }
 
+/* Transactions that only read pay for no more than this. */
 static void
 at_transaction_event(XactEvent event, void *arg)
 {
-	if (!is_counted && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) &&
-		has_something_to_commit())
-		begin_commit();
-	if (is_counted)
-		at_event_of_counted(event);
+	if (is_counted || TransactionIdIsValid(MyProc->xid))
+		at_event_of_writer(event);
 }
 
 /*

@@ -20,6 +20,8 @@
  */
 #include "gate/gate.h"
 
+#include <time.h>
+
 #include "access/xact.h"
 #include "catalog/objectaccess.h"
 #include "executor/executor.h"
@@ -117,10 +119,23 @@ look_closely(void)
 	require_permit();
 }
 
+/* As pgraft_permit_allows(), in half the instructions: no division, and no stack to protect. */
+static pg_attribute_always_inline bool
+has_permit(void)
+{
+	static struct timespec now;
+	uint64		end_ms = PGRAFT_PERMIT_END(pgraft_read_permit());
+
+	if (unlikely(end_ms == PGRAFT_PERMIT_NOT_NEEDED))
+		return true;
+	clock_gettime(CLOCK_BOOTTIME, &now);
+	return (uint64) now.tv_sec * 1000000000 + (uint64) now.tv_nsec < end_ms * 1000000;
+}
+
 static pg_attribute_always_inline void
 look(void)
 {
-	if (unlikely(pgraft_may_show_unconfirmed() || !pgraft_permit_allows(pgraft_read_permit(), true)))
+	if (unlikely(pgraft_may_show_unconfirmed() || !has_permit()))
 		look_closely();
 }
 
