@@ -1,10 +1,14 @@
 # shellcheck shell=bash
-# What the commit gate of a managed database costs a transaction, in instructions of the backend:
+# What the gate of a managed database costs a transaction, in instructions of the backend:
 # valgrind counts them, so they are the same however busy the machine is. Two servers with the same
 # data, one without pgraft and one that is managed. Their rates with pgbench are reported beside
 # it, and not judged: they vary by more than the gate costs. To be sourced by run.sh.
 
-readonly GATE_LIMIT_PERCENT=0.5 GATE_RUNS=5 GATE_CLIENTS=4
+readonly GATE_LIMIT_PERCENT=0.5 GATE_RUNS=${GATE_RUNS:-5} GATE_CLIENTS=4
+
+# Options of pgbench: the smallest transaction that reads a table, and one that writes. Reads come
+# first, on vacuumed data: clearing up after writes would cost them more than the gate.
+readonly GATE_LOADS=(-S -N)
 readonly FEW_TRANSACTIONS=500 MANY_TRANSACTIONS=2500
 
 # name, statement
@@ -53,14 +57,14 @@ until_gate_writes()
     die "the $1 server takes no writes: $(tail -n 3 "$dir/$1/log")"
 }
 
-# name, transactions: instructions of the backend that did them, which is the largest.
+# name, load, transactions: instructions of the backend that did them, which is the largest.
 count_instructions()
 {
     local backend postmaster before
     postmaster=$(head -n 1 "$dir/$1/data/postmaster.pid")
     before=$(pgrep -P "$postmaster")
     rm -f "$dir/$1"/count.*
-    "$bindir/pgbench" -n -N -M prepared -c 1 -t "$2" --random-seed=1 -U postgres -h "$dir/$1" postgres \
+    "$bindir/pgbench" -n "$2" -M prepared -c 1 -t "$3" --random-seed=1 -U postgres -h "$dir/$1" postgres \
         >/dev/null 2>&1 || die "pgbench failed on the $1 server"
     # Its count is written when it has ended, which is after pgbench.
     for backend in $(pgrep -P "$postmaster" | grep -vxF "$before"); do
@@ -70,18 +74,21 @@ count_instructions()
     printf '%s\n' "${backend:-0}"
 }
 
-# name: instructions of one transaction
-count_transaction()
+# name: instructions of one transaction, a line for each load
+count_loads()
 {
-    local few many
+    local load few many
     as_server_user valgrind -q --tool=callgrind --callgrind-out-file="$dir/$1/count.%p" \
         "$bindir/postgres" -D "$dir/$1/data" 2>&1 | as_server_user tee -a "$dir/$1/log" >/dev/null &
     until_gate_writes "$1"
-    few=$(count_instructions "$1" "$FEW_TRANSACTIONS")
-    many=$(count_instructions "$1" "$MANY_TRANSACTIONS")
+    ask_gate_server "$1" 'VACUUM FREEZE pgbench_accounts' >/dev/null
+    for load in "${GATE_LOADS[@]}"; do
+        few=$(count_instructions "$1" "$load" "$FEW_TRANSACTIONS")
+        many=$(count_instructions "$1" "$load" "$MANY_TRANSACTIONS")
+        printf '%s\n' "$(calculate "($many - $few) / ($MANY_TRANSACTIONS - $FEW_TRANSACTIONS)")"
+    done
     as_server_user "$bindir/pg_ctl" stop -s -w -m fast -D "$dir/$1/data"
     wait $! || :
-    calculate "($many - $few) / ($MANY_TRANSACTIONS - $FEW_TRANSACTIONS)"
 }
 
 # mode
@@ -135,17 +142,24 @@ judge_gate_rate()
 
 judge_gate()
 {
-    local run plain managed percent
+    local run i percent
+    local -a plain managed
     command -v valgrind >/dev/null || die "valgrind is not installed, which counts instructions"
     prepare_gate_servers
     for ((run = 0; run < GATE_RUNS; run++)); do
-        plain=$(count_transaction plain)
-        managed=$(count_transaction managed)
-        printf '%s instructions without pgraft, %s managed\n' "$plain" "$managed"
-        calculate "100 * ($managed / $plain - 1)" >>"$dir/gate_percent"
-        echo >>"$dir/gate_percent"
+        count_loads plain >"$dir/gate_plain"
+        count_loads managed >"$dir/gate_managed"
+        mapfile -t plain <"$dir/gate_plain"
+        mapfile -t managed <"$dir/gate_managed"
+        for i in "${!GATE_LOADS[@]}"; do
+            printf 'pgbench %s: %s instructions without pgraft, %s managed\n' \
+                "${GATE_LOADS[i]}" "${plain[i]}" "${managed[i]}"
+            printf '%s\n' "$(calculate "100 * (${managed[i]} / ${plain[i]} - 1)")" >>"$dir/gate_percent$i"
+        done
     done
-    percent=$(sort -n "$dir/gate_percent" | sed -n "$((GATE_RUNS / 2 + 1))p")
-    judge "$percent < $GATE_LIMIT_PERCENT" "the commit gate: $percent % more instructions a transaction (pgbench -N), median of $GATE_RUNS; under $GATE_LIMIT_PERCENT %"
+    for i in "${!GATE_LOADS[@]}"; do
+        percent=$(sort -n "$dir/gate_percent$i" | sed -n "$((GATE_RUNS / 2 + 1))p")
+        judge "$percent < $GATE_LIMIT_PERCENT" "the gate: $percent % more instructions a transaction (pgbench ${GATE_LOADS[i]}), median of $GATE_RUNS; under $GATE_LIMIT_PERCENT %"
+    done
     judge_gate_rate
 }
