@@ -59,13 +59,6 @@ typedef struct PgraftStandbys
 	PgraftStandby places[PGRAFT_MAX_STANDBYS];
 } PgraftStandbys;
 
-/* While a standby does without its restore_command; see archived_wal.c. */
-typedef struct PgraftArchivePause
-{
-	pg_atomic_uint64 end_ms;	/* by pgraft_boot_ms(); 0 = there is none */
-	TimeLineID	timeline;		/* that it replayed then; the worker's alone */
-} PgraftArchivePause;
-
 /*
  * permit is as in pgraft_abi.h, and written by the core.  committing counts
  * backends between the two looks; terminated and unconfirmed_lsn are in
@@ -83,7 +76,6 @@ typedef struct PgraftGate
 	struct PGPROC *startup;		/* NULL = it has not told */
 	XLogRecPtr	torn_at;		/* see torn_record.c; the worker's alone */
 	PgraftStandbys standbys;
-	PgraftArchivePause archive_pause;
 } PgraftGate;
 
 /*
