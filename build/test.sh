@@ -146,10 +146,10 @@ run_limited()
     # Not those with servers, which have deadlines.
     ! is_among "$tier" unit verify || command+=(nice)
 
-    # A flush of one test would hold up the members of all others.  A case of each feature, the
+    # A flush of one test would hold up the members of all others.  A case of each feature, the server,
     # upgrades and all that measures have a real disk.
     case $set_of_tests,$tier in
-        long,* | everyday,cluster | *,upgrade | *,packages | *,build | *,verify) ;;
+        long,* | everyday,cluster | *,server | *,upgrade | *,packages | *,build | *,verify) ;;
         *) [ -z "$in_memory" ] || command+=(env "TMPDIR=$in_memory") ;;
     esac
     "${command[@]}" "$@" </dev/null 2>&1

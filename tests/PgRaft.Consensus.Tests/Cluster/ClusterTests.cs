@@ -121,7 +121,7 @@ public sealed class ClusterTests
     [Fact]
     public async Task Founds_alone_and_grows_and_shrinks()
     {
-        await using var cluster = new TestCluster();
+        await using var cluster = new TestCluster { ElectionTimeout = TestCluster.LongTimeoutMs };
         var first = cluster.Add(1);
         await first.StartAsync(TestCluster.Limit);
         Assert.Equal(NodeRole.Waiting, first.Node.Status.Role);
@@ -201,8 +201,7 @@ public sealed class ClusterTests
     [Fact]
     public async Task Yielding_makes_another_member_lead()
     {
-        await using var cluster = await TestCluster.FoundAsync(
-            3, electionTimeout: TestCluster.ElectionTimeoutMs);
+        await using var cluster = await TestCluster.FoundAsync(3);
         var leader = await cluster.LeaderAsync();
         int elected = await leader.Node.YieldLeadershipAsync(TestCluster.Limit);
         Assert.NotEqual(leader.Address.NodeId, elected);

@@ -18,7 +18,8 @@ public sealed class MembershipTests
     [Fact]
     public async Task One_change_at_a_time_and_a_cancelled_one_leaves_nothing_behind()
     {
-        await using var cluster = await TestCluster.FoundAsync(1);
+        await using var cluster = await TestCluster.FoundAsync(
+            1, electionTimeout: TestCluster.LongTimeoutMs);
         var leader = cluster[1];
         var nowhere = leader.Address with { NodeId = 2, Port = Ports.Next() };
         using var cancel = new CancellationTokenSource();
@@ -51,7 +52,8 @@ public sealed class MembershipTests
     [Fact]
     public async Task An_addition_that_is_cut_off_in_the_middle_can_be_done_anew()
     {
-        await using var cluster = await TestCluster.FoundAsync(1);
+        await using var cluster = await TestCluster.FoundAsync(
+            1, electionTimeout: TestCluster.LongTimeoutMs);
         await FillAsync(cluster[1], 500);
         cluster.Runtime = cluster.Runtime with { BatchSizeEntries = 1 };
         cluster[1].Node.Reload(cluster.Runtime);
@@ -79,7 +81,8 @@ public sealed class MembershipTests
     [Fact]
     public async Task Progress_is_reported_and_shown()
     {
-        await using var cluster = await TestCluster.FoundAsync(1);
+        await using var cluster = await TestCluster.FoundAsync(
+            1, electionTimeout: TestCluster.LongTimeoutMs);
         await FillAsync(cluster[1], 300);
         cluster.Runtime = cluster.Runtime with { BatchSizeEntries = 10 };
         cluster[1].Node.Reload(cluster.Runtime);

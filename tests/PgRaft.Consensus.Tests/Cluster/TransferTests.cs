@@ -19,9 +19,10 @@ public sealed class TransferTests
 
     // What a handover may take follows from the election timeout: with this one a busy machine
     // keeps within it, too. How fast it is at best does not depend on it.
-    private const int PatientMs = 1000;
+    private const int PatientMs = TestCluster.LongTimeoutMs;
 
     [Theory]
+    [Trait("Category", "timed")]
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(5)]
@@ -47,8 +48,9 @@ public sealed class TransferTests
         }
 
         await cluster.AgreeAsync();
-        Assert.True(
-            shortest.TotalMilliseconds < TestCluster.ElectionTimeoutMs / 2.0, $"{shortest}");
+        TimeLimit.Check(
+            "shortest transfer", shortest,
+            TimeSpan.FromMilliseconds(TestCluster.ElectionTimeoutMs / 2.0));
     }
 
     [Fact]

@@ -44,7 +44,7 @@ public sealed class RemainingMajorityTests
     public async Task A_removal_that_waits_for_the_others_ends_with_its_caller(bool ofItself)
     {
         await using var network = new FaultyNetwork();
-        await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
+        await using var cluster = PatientCluster(network);
         var leader = await LeaderWithoutNode2Async(cluster, network);
         using var cancel = new CancellationTokenSource();
         var removal = await RemoveUntilItWaitsAsync(cluster, ofItself, cancel.Token);
@@ -73,7 +73,7 @@ public sealed class RemainingMajorityTests
     public async Task A_removal_that_waits_for_the_others_ends_with_the_leadership(bool ofItself)
     {
         await using var network = new FaultyNetwork();
-        await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
+        await using var cluster = PatientCluster(network);
         var leader = await LeaderWithoutNode2Async(cluster, network);
         var removal = await RemoveUntilItWaitsAsync(cluster, ofItself, TestCluster.Limit);
 
@@ -89,7 +89,7 @@ public sealed class RemainingMajorityTests
     public async Task A_move_that_is_cancelled_before_it_is_sent_is_not_done()
     {
         await using var network = new FaultyNetwork();
-        await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
+        await using var cluster = PatientCluster(network);
         var leader = await PatientLeaderAsync(cluster);
         using var silent = new TcpListener(IPAddress.Any, 0);
         silent.Start();
@@ -155,6 +155,9 @@ public sealed class RemainingMajorityTests
         Assert.Equal(detail, error.Detail);
         Assert.Contains("must first be started there", error.Hint, StringComparison.Ordinal);
     }
+
+    private static TestCluster PatientCluster(FaultyNetwork network) =>
+        new() { Network = network, ElectionTimeout = TestCluster.LongTimeoutMs };
 
     // Node 1 of three, whose election timeout is longer than any test.
     private static async Task<TestNode> PatientLeaderAsync(TestCluster cluster)
