@@ -63,7 +63,7 @@ public sealed class RejoinNeedsTests : ServerTest
         await cluster.FollowedAsync(next, TimeSpan.FromSeconds(60));
     }
 
-    // With recovery.signal and no restore_command, a single-user server does not start.
+    // With an empty backup_label, a single-user server does not start.
     [Fact]
     public async Task A_server_whose_recovery_cannot_be_finished_is_copied()
     {
@@ -72,7 +72,7 @@ public sealed class RejoinNeedsTests : ServerTest
         var standby = cluster.Servers[3];
         await Command.RunAsync(
             "cp", "-a", Path.Combine(standby.DataDirectory, "standby.signal"),
-            Path.Combine(standby.DataDirectory, "recovery.signal"));
+            Path.Combine(standby.DataDirectory, "backup_label"));
 
         await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
 
