@@ -1,4 +1,5 @@
-// The tests of this program share the processors with one another.
+// Where the tests of this program run side by side, their loads leave processor time to one
+// another. A test that measures runs alone, under the full load.
 //
 // Threading: once, before any test. Failure: none.
 
@@ -9,5 +10,6 @@ namespace PgRaft.Cluster.Tests.Harness;
 internal static class SharedMachine
 {
     [ModuleInitializer]
-    internal static void Share() => InsertLoad.RestsBetweenFaults = true;
+    internal static void Share() => InsertLoad.RestsBetweenFaults =
+        Environment.GetEnvironmentVariable("PGRAFT_TIME_LIMITS") == "off";
 }
