@@ -70,6 +70,10 @@ count_instructions()
     for backend in $(pgrep -P "$postmaster" | grep -vxF "$before"); do
         timeout 60 tail --pid="$backend" -s 0.1 -f /dev/null || die "a backend of the $1 server does not end"
     done
+    # So is that of an earlier session, which may have been larger.
+    for backend in $before; do
+        rm -f "$dir/$1/count.$backend"
+    done
     backend=$(find "$dir/$1" -name 'count.*' -exec sed -n 's/^\(totals\|summary\): //p' {} + | sort -n | tail -n 1)
     printf '%s\n' "${backend:-0}"
 }
