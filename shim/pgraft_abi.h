@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			9u
+#define PGRAFT_ABI_VERSION			10u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -352,7 +352,6 @@ typedef struct PgraftDatabase
 								 * postmaster is gone */
 	int32_t		crashes;		/* within the last minute */
 	int32_t		is_torn;		/* 0 or 1: of a standby, see torn_record.c */
-	int32_t		is_archive_paused;	/* 0 or 1: of a standby, see archived_wal.c */
 	int32_t		is_incomplete;	/* 0 or 1: a standby that was copied or rewound,
 								 * and has not the WAL yet that its data needs */
 	int32_t		is_delayed;		/* 0 or 1: a standby whose replay somebody has

@@ -55,8 +55,8 @@ is_replaced(const char *path, const List *places)
  * The first mount point among what is replaced; NULL = none.  A bind mount has the device
  * of what is around it, so the kernel's list is read.
  */
-const char *
-pgraft_find_mount(void)
+static const char *
+find_mount(void)
 {
 	FILE	   *mounts = setmntent("/proc/self/mounts", "re");
 	char	   *own = real_path(".");
@@ -103,7 +103,7 @@ pgraft_check_layout(void)
 
 	if (!pgraft_list_directory(".", &names) || !pgraft_list_places(".", &places))
 		return psprintf("the data directory cannot be read: %m");
-	if ((found = pgraft_find_mount()) != NULL)
+	if ((found = find_mount()) != NULL)
 		return psprintf("%s in the data directory is a mount point, so the data cannot be replaced; make it a link to a directory on that disk",
 						found);
 	if ((found = find_unknown_link(names)) != NULL)

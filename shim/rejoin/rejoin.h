@@ -138,7 +138,6 @@ extern bool pgraft_remove_leftovers(void);
 
 /* ---- layout.c ---- */
 
-extern const char *pgraft_find_mount(void);
 extern char *pgraft_check_layout(void);
 
 /* ---- rewind.c, clone.c ---- */

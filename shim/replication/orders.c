@@ -125,7 +125,6 @@ promote(PgraftDatabase *seen)
 bool
 pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
 {
-	const char *mounted = order->join == PGRAFT_JOIN_FOLLOW ? NULL : pgraft_find_mount();
 	TimeLineID	timeline;
 	XLogRecPtr	replayed = GetXLogReplayRecPtr(&timeline);
 	int			fd;
@@ -135,14 +134,6 @@ pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
 		seen->status = PGRAFT_WRONG_STATE;
 		strlcpy(seen->error, "restart_after_crash is off, so this server cannot become a standby automatically",
 				sizeof(seen->error));
-		return false;
-	}
-	if (mounted != NULL)
-	{
-		seen->status = PGRAFT_WRONG_STATE;
-		snprintf(seen->error, sizeof(seen->error),
-				 "%s in the data directory is a mount point, so the data cannot be replaced; make it a link to a directory on that disk",
-				 mounted);
 		return false;
 	}
 

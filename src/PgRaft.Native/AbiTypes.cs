@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 9;
+    public const uint Version = 10;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -144,7 +144,6 @@ internal unsafe struct PgraftDatabase
     public int IsEnding;
     public int Crashes;
     public int IsTorn;
-    public int IsArchivePaused;
     public int IsIncomplete;
     public int IsDelayed;
     public int IsRecovered;

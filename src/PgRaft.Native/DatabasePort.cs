@@ -1,11 +1,12 @@
 // PostgreSQL for the core: the permit in shared memory, and orders that the worker's main thread
-// fetches, one at a time, and answers with what the server is like. Threading: SetPermit from any
-// thread, under a lock; orders, too; they are fetched and answered by the main thread. Failure: an
+// fetches, one at a time, and answers with what the server is like. Threading: the permit from any
+// thread; orders too, under a lock; they are fetched and answered by the main thread. Failure: an
 // order that was refused is a PgraftException; one that is not answered, because the main thread
 // has left, waits for ever, like everything it would do.
 using System.Runtime.InteropServices;
 
 using PgRaft.Core;
+using PgRaft.Core.Failover;
 using PgRaft.Server.Database;
 
 namespace PgRaft.Native;
@@ -30,36 +31,46 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
         }
     }
 
-    public bool IsOpen => (Volatile.Read(ref *permit) & EndMask) == EndMask;
-
-    public bool MayCommit
+    public Permit Permit
     {
         get
         {
-            ulong now = Volatile.Read(ref *permit);
-            return (now & Held) == 0 && (long)(now & EndMask) > NowMs;
+            ulong word = Volatile.Read(ref *permit);
+            return (word & EndMask) == EndMask
+                ? Permit.NotNeeded
+                : new((long)(word >> EpochShift), (long)(word & EndMask), (word & Held) != 0);
         }
-    }
 
-    public bool IsClosed => (Volatile.Read(ref *permit) & EndMask) == 0;
-
-    public void SetPermit(long epoch, long endMs, bool isHeld) =>
-        Set(((ulong)epoch << EpochShift) | (isHeld ? Held : 0) | ((ulong)endMs & EndMask));
-
-    public void Hold()
-    {
-        lock (_lock)
+        set
         {
-            Set(Volatile.Read(ref *permit) | Held);
+            Interlocked.Exchange(
+                ref *permit,
+                ((ulong)value.Epoch << EpochShift) | (value.IsHeld ? Held : 0)
+                    | ((ulong)value.EndMs & EndMask));
+            wake.Signal();
         }
     }
 
-    public void Open() => Set(EndMask);
+    public Task<ServerState> GetStateAsync() =>
+        RunAsync(new PgraftOrder { Code = (int)AbiOrder.Look });
 
-    public Task<ServerState> LookAsync() => RunAsync(new PgraftOrder { Code = (int)AbiOrder.Look });
+    public Task<ServerState> SetRoleAsync(RoleSettings role, string connInfo) =>
+        RunAsync(OrderOf(AbiOrder.SetRole, role, connInfo));
 
-    public Task<ServerState> SetRoleAsync(RoleSettings role) =>
-        RunAsync(OrderOf(AbiOrder.SetRole, role));
+    public Task<ServerState> SetTokensAsync(IReadOnlyList<MemberToken> tokens)
+    {
+        var order = new PgraftOrder
+        {
+            Code = (int)AbiOrder.SetTokens,
+            MemberCount = Math.Min(tokens.Count, Abi.MaxStandbys),
+        };
+        for (int i = 0; i < order.MemberCount; i++)
+        {
+            (order.Members[i], order.Tokens[i]) = tokens[i];
+        }
+
+        return RunAsync(order);
+    }
 
     public Task<ServerState> PromoteAsync() =>
         RunAsync(new PgraftOrder { Code = (int)AbiOrder.Promote });
@@ -67,9 +78,9 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
     public Task<ServerState> EndSessionsAsync() =>
         RunAsync(new PgraftOrder { Code = (int)AbiOrder.EndSessions });
 
-    public Task<ServerState> JoinAsync(JoinKind how, RoleSettings role)
+    public Task<ServerState> JoinAsync(JoinKind how, long epoch, string source)
     {
-        var order = OrderOf(AbiOrder.Join, role);
+        var order = OrderOf(AbiOrder.Join, new RoleSettings(epoch), source);
         order.Join = (int)how;
         return RunAsync(order);
     }
@@ -110,16 +121,6 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
         }
     }
 
-    private void Set(ulong value)
-    {
-        lock (_lock)
-        {
-            Interlocked.Exchange(ref *permit, value);
-        }
-
-        wake.Signal();
-    }
-
     private Task<ServerState> RunAsync(PgraftOrder content)
     {
         var order = new Order(content);
@@ -132,7 +133,7 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
         return order.Done.Task;
     }
 
-    private static PgraftOrder OrderOf(AbiOrder code, RoleSettings role)
+    private static PgraftOrder OrderOf(AbiOrder code, RoleSettings role, string connInfo)
     {
         var order = new PgraftOrder
         {
@@ -156,7 +157,7 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             order.Members[i] = role.Members[i];
         }
 
-        CText.Write(role.ConnInfo, new Span<byte>(order.Conninfo, Abi.ConnInfoBytes));
+        CText.Write(connInfo, new Span<byte>(order.Conninfo, Abi.ConnInfoBytes));
         return order;
     }
 
@@ -189,11 +190,15 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             StalledMs = seen->StalledMs,
             Crashes = seen->Crashes,
             IsTorn = seen->IsTorn != 0,
-            IsArchivePaused = seen->IsArchivePaused != 0,
             IsIncomplete = seen->IsIncomplete != 0,
             NeededLsn = seen->NeededLsn,
             NeededTimeline = seen->NeededTimeline,
             Standbys = standbys,
+            StartedLsn = seen->StartedLsn,
+            Token = seen->Token,
+            IsDelayed = seen->IsDelayed != 0,
+            IsRecovered = seen->IsRecovered != 0,
+            Unarchived = seen->Unarchived,
         };
     }
 

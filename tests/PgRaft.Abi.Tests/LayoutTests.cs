@@ -5,8 +5,8 @@ using System.Runtime.InteropServices;
 
 using PgRaft.Consensus;
 using PgRaft.Core;
+using PgRaft.Core.Failover;
 using PgRaft.Native;
-using PgRaft.Server.Database;
 using PgRaft.Server.Hosting;
 using PgRaft.Server.Protocol;
 

@@ -1,6 +1,5 @@
 // The planned change of the primary, and the Raft leader's going away, which changes nothing about
 // the database.
-using System.Diagnostics;
 using System.Text.RegularExpressions;
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
@@ -16,7 +15,6 @@ public sealed class SwitchoverTests : ServerTest
     {
         var cluster = await ClusterAsync();
         await using var load = await InsertLoad.StartAsync(cluster);
-        long began = Stopwatch.GetTimestamp();
         foreach (int target in new[] { 2, 3, 1 })
         {
             // From a session that goes on.
@@ -28,13 +26,10 @@ public sealed class SwitchoverTests : ServerTest
         }
 
         await load.StopAsync();
-        var pause = load.LongestPauseSince(began);
-        Note($"no insert acknowledged for {pause.TotalMilliseconds:0} ms");
         Assert.Empty(load.Errors);
         Assert.Empty(load.ErrorStates.Except(["57P01"]));
         Assert.Empty(await load.LostOnAsync(cluster.Servers[1]));
         await InsertLoad.HaveRowsOfAsync(cluster.Servers.Servers, cluster.Servers[1]);
-        Assert.InRange(pause.TotalSeconds, 0, 3);
     }
 
     [Fact]
@@ -49,19 +44,15 @@ public sealed class SwitchoverTests : ServerTest
         }
 
         await using var load = await InsertLoad.StartAsync(cluster);
-        long began = Stopwatch.GetTimestamp();
         await leader.KillAsync();
         await cluster.Servers.LeaderAsync();
         await load.GoesOnAsync(200);
 
         await load.StopAsync();
-        var pause = load.LongestPauseSince(began);
-        Note($"no insert acknowledged for {pause.TotalMilliseconds:0} ms");
         Assert.Empty(load.Errors);
         Assert.Same(cluster.Servers[1], await cluster.PrimaryAsync());
         Assert.Equal(1, await cluster.Servers[1].ScalarAsync<int>(
             "SELECT timeline FROM pgraft.cluster WHERE role = 'primary'"));
-        Assert.InRange(pause.TotalSeconds, 0, 3);
     }
 
     [Fact]

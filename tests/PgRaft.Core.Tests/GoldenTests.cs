@@ -132,7 +132,7 @@ public class GoldenTests
                 state.SystemId, state.Mode, state.NeededStandbys, state.FailoverAfterMs));
         Assert.Equal((1_000_000, 1_766_000_000_000), (state.MaxLagBytes, state.PausedUntilMs));
         Assert.Equal(
-            [new Timeline(1, 0, 0), new Timeline(4, 6, 0x3000158)], state.Line.Timelines);
+            [new Timeline(1, 0, 0), new Timeline(4, 6, 0x3000158)], state.History.Timelines);
         Assert.Equal([new SyncQuorum(2, 1, 1, 3), new SyncQuorum(1, 1, 2, 3)], state.Quorums);
         Assert.Equal(new SyncQuorum(1, 0), state.Next);
         AssertGolden("failover_v3", CommandEncoder.Failover(state, 3));

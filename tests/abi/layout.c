@@ -302,7 +302,6 @@ print_database(void)
 	FIELD(PgraftDatabase, is_ending);
 	FIELD(PgraftDatabase, crashes);
 	FIELD(PgraftDatabase, is_torn);
-	FIELD(PgraftDatabase, is_archive_paused);
 	FIELD(PgraftDatabase, is_incomplete);
 	FIELD(PgraftDatabase, is_delayed);
 	FIELD(PgraftDatabase, is_recovered);

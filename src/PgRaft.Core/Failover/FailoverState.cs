@@ -41,6 +41,10 @@ public sealed record FailoverState
     /// <summary>Quorums that can be in force at once; beyond, the present one stays.</summary>
     public const int MostQuorums = 8;
 
+    /// <summary>For <see cref="PausedUntilMs"/> while management is switched off on the primary:
+    /// the last moment of the year 9999.</summary>
+    public const long PausedIndefinitely = 253_402_300_799_000;
+
     /// <summary>How often the state has changed; a change that was decided in another one has no
     /// effect.</summary>
     public long Revision { get; init; } = 1;
@@ -60,7 +64,7 @@ public sealed record FailoverState
     public required int Primary { get; init; }
 
     /// <summary>The timelines of all primaries so far.</summary>
-    public required TimelineHistory Line { get; init; }
+    public required TimelineHistory History { get; init; }
 
     /// <summary>All under which commits may have been answered that only some members have. The
     /// last is the present one.</summary>
@@ -116,7 +120,7 @@ public sealed record FailoverState
         epoch != Epoch || Next is not { } next ? this : With(next) with
         {
             Phase = EpochPhase.Running,
-            Line = line,
+            History = line,
             Next = null,
         };
 
@@ -129,10 +133,12 @@ public sealed record FailoverState
     public FailoverState WithOnly(long epoch, SyncQuorum quorum) =>
         epoch != Epoch || !Quorums[^1].Equals(quorum) ? this : this with { Quorums = [quorum] };
 
-    private FailoverState With(SyncQuorum quorum) => this with
+    // The primary has all commits of the older quorums, and stands for them if they are too many.
+    private FailoverState With(SyncQuorum quorum)
     {
-        Quorums = Mode == SyncMode.Async
-            ? [quorum]
-            : [.. Quorums.Where(q => !q.Equals(quorum)), quorum],
-    };
+        SyncQuorum[] older = Mode == SyncMode.Async ? []
+            : Quorums.Count > MostQuorums ? [new SyncQuorum(quorum.Primary, 0)]
+            : [.. Quorums];
+        return this with { Quorums = [.. older.Where(q => !q.Equals(quorum)), quorum] };
+    }
 }

@@ -45,9 +45,10 @@ public static class FailoverStateFormat
         bytes.Int32(state.FailoverAfterMs);
         bytes.Int64(state.MaxLagBytes);
         bytes.Int64(state.PausedUntilMs);
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(state.Line.Timelines.Count, MostTimelines);
-        bytes.UInt16(state.Line.Timelines.Count);
-        foreach (var timeline in state.Line.Timelines)
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(
+            state.History.Timelines.Count, MostTimelines);
+        bytes.UInt16(state.History.Timelines.Count);
+        foreach (var timeline in state.History.Timelines)
         {
             bytes.Int32(timeline.Number);
             bytes.Int64(timeline.Origin);
@@ -77,7 +78,7 @@ public static class FailoverStateFormat
             FailoverAfterMs = reader.Int32(1),
             MaxLagBytes = reader.Int64(0),
             PausedUntilMs = reader.Int64(0),
-            Line = ReadLine(ref reader),
+            History = ReadHistory(ref reader),
             Quorums = ReadQuorums(ref reader, 1, FailoverState.MostQuorums + 1),
             Next = ReadQuorums(ref reader, 0, 1).FirstOrDefault(),
         };
@@ -105,7 +106,7 @@ public static class FailoverStateFormat
         }
     }
 
-    private static TimelineHistory ReadLine(ref ByteReader reader)
+    private static TimelineHistory ReadHistory(ref ByteReader reader)
     {
         var timelines = new Timeline[Math.Min(reader.UInt16(1), MostTimelines)];
         for (int i = 0; i < timelines.Length && !reader.HasFailed; i++)

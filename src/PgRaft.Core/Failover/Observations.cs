@@ -43,6 +43,19 @@ public sealed record MemberObservation
     /// <summary>Its data is a backup that has not caught up: it may lack commits that it once had.
     /// </summary>
     public bool IsRestored { get; init; }
+
+    /// <summary>It has started as a primary, perhaps on older data that nothing gives away.
+    /// </summary>
+    public bool IsRestarted { get; init; }
+
+    /// <summary>Its replay is delayed or paused on purpose.</summary>
+    public bool IsDelayed { get; init; }
+
+    /// <summary>It takes no part, and will not report.</summary>
+    public bool IsLeftAlone { get; init; }
+
+    /// <summary>It has restarted since it reported in this epoch.</summary>
+    public bool HasWithdrawn { get; init; }
 }
 
 /// <summary>The primary of a running epoch as it has described itself.</summary>
@@ -54,9 +67,11 @@ public sealed record MemberObservation
 /// <param name="IsStalled">Its disk has finished no write for as long as a member may be silent.
 /// </param>
 /// <param name="HasProblem">It works, and another had better be the primary soon.</param>
+/// <param name="IsRestarted">Its server has started again, and waits to be compared.</param>
 public sealed record PrimaryObservation(
     long RenewedMs, SyncQuorum? InForce, ulong WalEndLsn, bool IsLeaving = false,
-    bool IsDrained = false, bool IsStalled = false, bool HasProblem = false);
+    bool IsDrained = false, bool IsStalled = false, bool HasProblem = false,
+    bool IsRestarted = false);
 
 /// <summary>All that the leader has heard.</summary>
 /// <param name="NowMs">Its clock.</param>
@@ -64,11 +79,13 @@ public sealed record PrimaryObservation(
 /// granted itself, and of those that another leader may have granted before its election.</param>
 /// <param name="Members">All members.</param>
 /// <param name="Primary">The running epoch's; null = not heard yet.</param>
-/// <param name="PatientUntilMs">Until then it waits for the reports of all that it hears.</param>
+/// <param name="ReportDeadlineMs">Until then it waits for the reports of all that it hears.</param>
 /// <param name="IsPaused">An operator works on the servers: a silent primary stays.</param>
+/// <param name="RestartDeadlineMs">The same as for reports, if a primary has restarted.</param>
 public sealed record LeaderObservations(
     long NowMs, long PermitsEndMs, IReadOnlyList<MemberObservation> Members,
-    PrimaryObservation? Primary = null, long PatientUntilMs = 0, bool IsPaused = false);
+    PrimaryObservation? Primary = null, long ReportDeadlineMs = 0, bool IsPaused = false,
+    long RestartDeadlineMs = 0);
 
 /// <summary>A member's own server.</summary>
 public sealed record ServerObservation
@@ -93,6 +110,9 @@ public sealed record ServerObservation
 
     /// <summary>The end of its WAL.</summary>
     public required ulong EndLsn { get; init; }
+
+    /// <summary>See <see cref="MemberRecord.RestartedLsn"/>.</summary>
+    public ulong RestartedLsn { get; init; }
 
     /// <summary>How far a standby that streams no WAL has replayed; 0 = it streams, or is none.
     /// </summary>

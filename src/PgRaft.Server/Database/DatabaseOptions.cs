@@ -14,6 +14,8 @@ internal sealed record DatabaseOptions(
     private const string Keepalives =
         "keepalives_idle=5 keepalives_interval=2 keepalives_count=10 tcp_user_timeout=25000";
 
+    private const string TokenPlaceholder = " -c pgraft_member.token=unknown";
+
     /// <summary>Where standbys reach this server.</summary>
     public (string Host, int Port) PlaceOf(string memberHost, int postgresPort)
     {
@@ -31,11 +33,20 @@ internal sealed record DatabaseOptions(
             : (Address, postgresPort);
     }
 
-    /// <summary>What a standby needs to follow a primary.</summary>
-    public string ConnInfoOf(string host, int port, int nodeId, long epoch) => string.Create(
-        System.Globalization.CultureInfo.InvariantCulture,
-        $"{Keepalives} {ConnInfo} host='{Escaped(host)}' port={port} "
-        + $"application_name=pgraft_{nodeId}_{epoch}");
+    /// <summary>A standby's primary_conninfo. PostgreSQL logs it and backups copy it, so it has no
+    /// secrets: the WAL receiver adds passwords and the member's token (receiver.c).</summary>
+    public string ConnInfoOf(string host, int port, int nodeId, long epoch)
+    {
+        var own = ConnInfoText.Parse(ConnInfo) ?? [];
+        string options = own.LastOrDefault(p => p.Name == "options").Value + TokenPlaceholder;
+        string shown = string.Concat(own
+            .Where(p => p.Name is not ("password" or "sslpassword" or "options"))
+            .Select(p => $" {p.Name}={ConnInfoText.Quote(p.Value)}"));
+        return string.Create(
+            System.Globalization.CultureInfo.InvariantCulture,
+            $"{Keepalives}{shown} host='{Escaped(host)}' port={port} "
+            + $"application_name=pgraft_{nodeId}_{epoch} options='{Escaped(options.TrimStart())}'");
+    }
 
     /// <summary>Where to copy a primary's data from: whichever server takes writes.</summary>
     /// <param name="addresses">Of the servers, as host:port.</param>

@@ -50,17 +50,11 @@ internal static class MemberRecordFile
         File.Delete(Path.Combine(directory, FileName));
     }
 
-    private static void Write(MemberRecord record, string directory, string name)
+    /// <summary>A record forgets the timelines that its server has not reached, but their forks
+    /// stay.</summary>
+    public static void WriteTimelines(this MemberRecord record, string directory)
     {
-        WriteTimelines(record.Following.Count > 0 ? record.Following : record.Line, directory);
-        DurableFile.Write(
-            Path.Combine(directory, name),
-            JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));
-    }
-
-    // A record forgets the timelines that its server has not reached, but their forks stay.
-    private static void WriteTimelines(IReadOnlyList<Timeline> timelines, string directory)
-    {
+        var timelines = record.Following.Count > 0 ? record.Following : record.History;
         string path = Path.Combine(directory, TimelinesName);
         byte[] text = Encoding.ASCII.GetBytes(string.Concat(timelines.Select(t => string.Create(
             CultureInfo.InvariantCulture,
@@ -69,5 +63,13 @@ internal static class MemberRecordFile
         {
             DurableFile.Write(path, text);
         }
+    }
+
+    private static void Write(MemberRecord record, string directory, string name)
+    {
+        record.WriteTimelines(directory);
+        DurableFile.Write(
+            Path.Combine(directory, name),
+            JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));
     }
 }

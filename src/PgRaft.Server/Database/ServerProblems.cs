@@ -5,6 +5,7 @@
 // with twice as much room.
 // Threading: the member's loop, which never waits for the file system. Failure: what a file system
 // does not tell is no problem.
+using PgRaft.Core.Failover;
 using PgRaft.Server.Metrics;
 
 namespace PgRaft.Server.Database;

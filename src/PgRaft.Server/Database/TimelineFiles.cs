@@ -8,14 +8,10 @@ namespace PgRaft.Server.Database;
 
 internal static class TimelineFiles
 {
-    /// <summary>Where a timeline comes from is not in the files: it is taken from what the member
-    /// remembers, and one that it does not know matches no other.</summary>
+    /// <summary>Without origins, which are not in the files.</summary>
     /// <param name="databaseDirectory">PostgreSQL's data directory.</param>
     /// <param name="timeline">The newest.</param>
-    /// <param name="known">Timelines with their origins.</param>
-    /// <param name="nodeId">This member.</param>
-    public static TimelineHistory Read(
-        string databaseDirectory, int timeline, IReadOnlyList<Timeline> known, int nodeId)
+    public static List<Timeline> Read(string databaseDirectory, int timeline)
     {
         var timelines = new List<Timeline>();
         ulong start = 0;
@@ -33,11 +29,7 @@ internal static class TimelineFiles
         }
 
         timelines.Add(new Timeline(timeline, 0, start));
-        return new TimelineHistory([.. timelines.Select(t => t with
-        {
-            Origin = known.Where(k => k.Number == t.Number && k.StartLsn == t.StartLsn)
-                .Select(k => (long?)k.Origin).FirstOrDefault() ?? long.MinValue + nodeId,
-        })]);
+        return timelines;
     }
 
     /// <summary>Removes the files of timelines after a standby's own, if the newest of them is not
@@ -54,8 +46,8 @@ internal static class TimelineFiles
             ? [.. Directory.GetFiles(wal).Where(path => TimelineOf(path) > own)]
             : [];
         int newest = later.Where(IsHistory).Select(TimelineOf).DefaultIfEmpty().Max();
-        if (newest == 0 || Read(databaseDirectory, newest, line.Timelines, 0).Timelines
-            .All(t => line.Timelines.Contains(t)))
+        if (newest == 0 || Read(databaseDirectory, newest)
+            .All(t => line.Timelines.Any(known => known with { Origin = 0 } == t)))
         {
             return false;
         }

@@ -3,6 +3,7 @@
 // Threading: pure. Failure: none.
 using System.Globalization;
 
+using PgRaft.Core.Failover;
 using PgRaft.Server.Database;
 
 namespace PgRaft.Server.Http;
@@ -20,7 +21,7 @@ internal static class DatabasePaths
     /// <param name="database">This member's.</param>
     public static Verdict? Judge(string path, string query, DatabaseView database)
     {
-        bool isStandby = database.Role == ServerRole.Standby;
+        bool isStandby = database.IsStandby;
         return path switch
         {
             "/primary" or "/master" or "/read-write" or "/leader" => new Verdict(
@@ -71,6 +72,8 @@ internal static class DatabasePaths
     private static string Of(DatabaseView database) => database.Role switch
     {
         ServerRole.Starting => "this server is starting",
+        ServerRole.Standby when !database.IsStandby =>
+            "this server does not have the cluster's data",
         ServerRole.Standby => database.IsSynchronous
             ? "this server is a synchronous standby"
             : "this server is a standby",

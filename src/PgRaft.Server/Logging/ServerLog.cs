@@ -67,8 +67,10 @@ internal static partial class ServerLog
     public static partial void HttpFailed(this ILogger logger, Exception exception, string path);
 
     [LoggerMessage(2060, LogLevel.Information,
-        "epoch {Epoch} begins without a primary: node {NodeId} is no longer the primary")]
-    public static partial void EpochEnded(this ILogger logger, long epoch, int nodeId);
+        "epoch {Epoch} begins without a primary: node {NodeId} is no longer the primary "
+        + "({Reason})")]
+    public static partial void EpochEnded(
+        this ILogger logger, long epoch, int nodeId, string reason);
 
     [LoggerMessage(2061, LogLevel.Information,
         "node {NodeId} is appointed as the primary of epoch {Epoch}")]

@@ -6,6 +6,7 @@ using System.Globalization;
 
 using PgRaft.Consensus;
 using PgRaft.Consensus.Metrics;
+using PgRaft.Core.Failover;
 using PgRaft.Server.Database;
 using PgRaft.Server.Hosting;
 using PgRaft.Server.Http;

@@ -19,6 +19,8 @@ internal sealed class DatabaseRequests(
     private const int LeastFailoverMs = 500;
     private const int MostFailoverMs = 3_600_000;
 
+    private readonly DatabaseOperator _operator = new(leader);
+
     /// <summary>Another member tells what its server is like.</summary>
     public async ValueTask ReportAsync(RequestContext context, ResponseBuilder response)
     {
@@ -90,7 +92,7 @@ internal sealed class DatabaseRequests(
         return router.ExecuteAsync(context, response, async () =>
         {
             await LeadElsewhereAsync(target, context).ConfigureAwait(false);
-            await leader.SwitchOverAsync(target, context.Token).ConfigureAwait(false);
+            await _operator.SwitchOverAsync(target, context.Token).ConfigureAwait(false);
             response.Rows(1).Bool(true);
         });
     }
@@ -102,7 +104,7 @@ internal sealed class DatabaseRequests(
         arguments.End();
         return router.ExecuteAsync(context, response, async () =>
         {
-            await leader.FailOverAsync(acceptsLoss, context.Token).ConfigureAwait(false);
+            await _operator.FailOverAsync(acceptsLoss, context.Token).ConfigureAwait(false);
             response.Rows(1).Bool(true);
         });
     }
@@ -114,7 +116,7 @@ internal sealed class DatabaseRequests(
         arguments.End();
         return router.ExecuteAsync(context, response, async () =>
         {
-            long until = await leader.PauseAsync(milliseconds).ConfigureAwait(false);
+            long until = await _operator.PauseAsync(milliseconds).ConfigureAwait(false);
             response.Rows(1).Int64(until == 0 ? null : until * 1000);
         });
     }
@@ -132,7 +134,8 @@ internal sealed class DatabaseRequests(
         CheckRange("max_lag in bytes", maxLag, 0, long.MaxValue);
         return router.ExecuteAsync(context, response, async () =>
         {
-            await leader.ConfigureAsync(mode, needed, (int?)afterMs, maxLag).ConfigureAwait(false);
+            await _operator.ConfigureAsync(mode, needed, (int?)afterMs, maxLag, context.Token)
+                .ConfigureAwait(false);
             response.Rows(1).Bool(true);
         });
     }
@@ -191,15 +194,11 @@ internal sealed class DatabaseRequests(
         var arguments = context.Arguments(1);
         var text = arguments.ReadText();
         arguments.End();
-        try
-        {
-            return JsonSerializer.Deserialize(text, DatabaseJson.Default.DatabaseReport)!;
-        }
-        catch (JsonException e)
-        {
-            throw new PgraftException(
-                StatusCode.BadArgument, "the report of a database could not be read", e.Message,
-                inner: e);
-        }
+        var report = ReportExchange.Read(text);
+        return report.NodeId == context.SenderId
+            ? report
+            : throw new PgraftException(
+                StatusCode.BadArgument,
+                $"node {context.SenderId} has sent the report of node {report.NodeId}");
     }
 }

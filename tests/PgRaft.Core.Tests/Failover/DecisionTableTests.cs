@@ -17,7 +17,7 @@ public sealed class DecisionTableTests
         Epoch = 1,
         Phase = EpochPhase.Running,
         Primary = 1,
-        Line = new TimelineHistory(First),
+        History = new TimelineHistory(First),
         Quorums = [new SyncQuorum(1, 1, 2, 3)],
     };
 
@@ -39,7 +39,7 @@ public sealed class DecisionTableTests
     {
         Epoch = 2,
         Primary = 3,
-        Line = new TimelineHistory(First, new Timeline(2, 2, 60)),
+        History = new TimelineHistory(First, new Timeline(2, 2, 60)),
     };
 
     private static readonly PrimaryObservation Well = new(Now, Running.Quorums[^1], 50);
@@ -51,6 +51,7 @@ public sealed class DecisionTableTests
             + "standby can replace it"] = Of(Running, Well with { RenewedMs = Long }, 2, 3),
         ["running: the primary's disk completes no write for `failover_after`, and a reachable "
             + "standby can replace it"] = Of(Running, Well with { IsStalled = true }, 2, 3),
+        ["running: the primary has restarted"] = Of(Running, Well with { IsRestarted = true }, 1),
         ["running: the primary is silent, and the reachable standbys may lack acknowledged "
             + "commits"] = Of(Running, Well with { RenewedMs = Long }, 2),
         ["running: the primary's disk is nearly full or its server keeps crashing, and a "
@@ -65,6 +66,10 @@ public sealed class DecisionTableTests
             = Of(Vacant, null, Now + 1000, 2, 3),
         ["vacant: the servers that have reported may lack acknowledged commits"]
             = Of(Vacant, null, 2),
+        ["vacant: a server whose report is needed has restarted since"] = LeaderDecision.Next(
+            Vacant,
+            new LeaderObservations(
+                Now, 0, [new() { NodeId = 2, HeardMs = Now, HasWithdrawn = true }])).Step,
         ["vacant: no permit is valid, and a server that has reported has all acknowledged "
             + "commits"] = Of(Vacant, null, 2, 3),
         ["promoting: the appointed server is silent for `failover_after`"]
@@ -86,12 +91,14 @@ public sealed class DecisionTableTests
             Running,
             Standby() with { History = new TimelineHistory(First, new Timeline(2, -2, 30)) }),
         ["running: has diverged on a timeline whose number is used twice"] = Of(
-            Running with { Line = new TimelineHistory(First, new Timeline(2, 1, 30)) },
+            Running with { History = new TimelineHistory(First, new Timeline(2, 1, 30)) },
             Standby() with
             {
                 History = new TimelineHistory(First, new Timeline(2, -2, 30)),
                 PrimaryTimeline = new Timeline(2, 1, 30),
             }),
+        ["running: has restarted as a primary with less WAL than the cluster has of that timeline"]
+            = Of(AfterFailover, Rewound(neededLsn: 0) with { RestartedLsn = 40 }),
         ["running: was copied or rewound, and needs WAL that is not in the cluster's history"]
             = Of(AfterFailover, Rewound(neededLsn: 70)),
     };
@@ -114,7 +121,7 @@ public sealed class DecisionTableTests
                 Upstream = 3,
                 EndLsn = replayedLsn,
                 StoppedAtLsn = replayedLsn,
-                PrimaryTimeline = AfterFailover.Line.Newest,
+                PrimaryTimeline = AfterFailover.History.Newest,
             }));
 
     [Fact]
@@ -162,7 +169,7 @@ public sealed class DecisionTableTests
     private static ServerObservation Rewound(ulong neededLsn) => Standby() with
     {
         NeededLsn = neededLsn,
-        PrimaryTimeline = AfterFailover.Line.Newest,
+        PrimaryTimeline = AfterFailover.History.Newest,
     };
 
     private static IEnumerable<string> Rows(string column)

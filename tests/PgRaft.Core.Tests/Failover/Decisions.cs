@@ -23,7 +23,7 @@ internal sealed class Decisions
             Epoch = world.Epoch,
             Phase = (EpochPhase)world.Phase,
             Primary = IdOf(world.Primary),
-            Line = HistoryOf(world.Line),
+            History = HistoryOf(world.Line),
             Quorums = [.. Enumerable.Range(0, world.QuorumCount).Select(QuorumAt)],
             Next = world.Next.Primary == World.Nobody ? null : QuorumOf(world.Next),
             Mode = bounds.Mode,
@@ -48,15 +48,15 @@ internal sealed class Decisions
     public bool MayWrite(int i) => LeaderDecision.MayWrite(
         State,
         _without == Rule.RegisteredTimeline
-            ? _servers[i] with { History = State.Line }
+            ? _servers[i] with { History = State.History }
             : _servers[i]);
 
     public MemberStep MemberStep(int i) => _without switch
     {
         Rule.ComparedWal => MemberDecision.Next(
-            State, _servers[i] with { History = State.Line, EndLsn = 0 }),
+            State, _servers[i] with { History = State.History, EndLsn = 0 }),
         Rule.TimelineOrigin => MemberDecision.Next(
-            State with { Line = HistoryOf(_world.Line, byNumber: true) },
+            State with { History = HistoryOf(_world.Line, byNumber: true) },
             _servers[i] with
             {
                 History = HistoryOf(_world.Servers[i].Wal, byNumber: true),
@@ -64,14 +64,14 @@ internal sealed class Decisions
                     .Newest,
             }),
         Rule.PrimaryOnLine => MemberDecision.Next(
-            State, _servers[i] with { PrimaryTimeline = State.Line.Newest }),
+            State, _servers[i] with { PrimaryTimeline = State.History.Newest }),
         _ => MemberDecision.Next(State, _servers[i]),
     };
 
     /// <summary>What a server reports.</summary>
     public byte ReportOf(int i) => _without == Rule.AgreedWal
         ? _world.Servers[i].Wal.Length
-        : (byte)State.Line.AgreesUpTo(_servers[i].History, _servers[i].EndLsn);
+        : (byte)State.History.AgreesUpTo(_servers[i].History, _servers[i].EndLsn);
 
     /// <summary>All that the leader may do, whoever is silent or preferred.</summary>
     public HashSet<LeaderAction> LeaderActions()

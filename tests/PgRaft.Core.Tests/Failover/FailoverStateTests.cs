@@ -13,7 +13,7 @@ public sealed class FailoverStateTests
         Epoch = 1,
         Phase = EpochPhase.Running,
         Primary = 2,
-        Line = new TimelineHistory(new Timeline(1, 0, 0)),
+        History = new TimelineHistory(new Timeline(1, 0, 0)),
         Quorums = [new SyncQuorum(2, 1, 1, 3)],
         SystemId = 77,
     };

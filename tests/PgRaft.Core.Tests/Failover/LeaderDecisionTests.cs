@@ -8,7 +8,7 @@ namespace PgRaft.Core.Tests.Failover;
 public sealed class LeaderDecisionTests
 {
     private const int NowMs = 100_000;
-    private static readonly TimelineHistory Line = new(new Timeline(1, 11, 0));
+    private static readonly TimelineHistory History = new(new Timeline(1, 11, 0));
     private static readonly SyncQuorum OneOfTwo = new(1, 1, 2, 3);
 
     private static readonly FailoverState Running = new()
@@ -16,7 +16,7 @@ public sealed class LeaderDecisionTests
         Epoch = 7,
         Phase = EpochPhase.Running,
         Primary = 1,
-        Line = Line,
+        History = History,
         Quorums = [OneOfTwo],
     };
 
@@ -162,11 +162,11 @@ public sealed class LeaderDecisionTests
     public void Whoever_is_heard_is_waited_for_a_moment()
     {
         var seen = new LeaderObservations(
-            NowMs, 0, [Reported(1, 50, 1), Standby(2)], PatientUntilMs: NowMs + 1);
+            NowMs, 0, [Reported(1, 50, 1), Standby(2)], ReportDeadlineMs: NowMs + 1);
         Assert.Equal(default, LeaderDecision.Next(Vacant, seen));
         Assert.Equal(
             LeaderStep.Appoint,
-            LeaderDecision.Next(Vacant, seen with { PatientUntilMs = NowMs }).Step);
+            LeaderDecision.Next(Vacant, seen with { ReportDeadlineMs = NowMs }).Step);
     }
 
     [Fact]

@@ -317,7 +317,7 @@ internal sealed class Steps(Bounds bounds, Rule without)
 
     private void Register(ref World world, int i, FailoverState state)
     {
-        state = state.Registered(state.Epoch, state.Line);
+        state = state.Registered(state.Epoch, state.History);
         Replace(ref world, Keeps(Rule.QuorumOfLastPrimary) ? state : OnlyLast(state));
         ref var server = ref world.Servers[i];
         server.StopWriting();

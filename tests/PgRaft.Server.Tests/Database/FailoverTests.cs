@@ -100,7 +100,7 @@ public sealed class FailoverTests
         await RunsAsync(cluster, 2, state => state.Primary != 1);
 
         var state = cluster.Host(2).StateMachine.Failover!;
-        Assert.Equal(state.Epoch, state.Line.Newest.Origin);
+        Assert.Equal(state.Epoch, state.History.Newest.Origin);
     }
 
     // What each has is only known once all have reported. One is silent for longer than
@@ -132,28 +132,6 @@ public sealed class FailoverTests
         var refused = await cluster.CallAsync(leader, RequestCode.RemoveNode, 1);
 
         Assert.Contains("node 1 is the primary", refused.Summary, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task A_standby_that_lacks_WAL_is_not_copied_before_it_could_try_its_archive()
-    {
-        var servers = new FakeServers();
-        await using var cluster = await StartAsync(servers);
-        var standby = servers[3];
-        standby.IsArchivePaused = standby.IsDeaf = true;
-        servers[1].Write(100);
-        servers[1].OldestLsn = servers[1].EndLsn;
-
-        standby.SkipMs = 3000;
-        await Eventually.TrueAsync(() => standby.SkippedMs > 60_000, "a minute has passed for it");
-
-        Assert.Equal((1, false), (standby.Upstream, standby.WasCloned));
-
-        standby.IsArchivePaused = false;
-        await Eventually.TrueAsync(() => standby.Upstream == 0, "it gives up on the primary");
-        standby.SkipMs = 0;
-
-        await Eventually.TrueAsync(() => standby.WasCloned, "it is copied");
     }
 
     internal static async Task<HostCluster> StartAsync(FakeServers servers)

@@ -57,5 +57,5 @@ public sealed class ForcedFailoverTests
     }
 
     private static Task ForceAsync(ScriptedLeader script) =>
-        script.Leader.FailOverAsync(acceptsLoss: true, TestContext.Current.CancellationToken);
+        script.Operator.FailOverAsync(acceptsLoss: true, TestContext.Current.CancellationToken);
 }

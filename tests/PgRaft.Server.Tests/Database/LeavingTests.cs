@@ -1,6 +1,5 @@
 // When a member may stop to be rewound or copied. It cannot report until a primary has served it.
 using PgRaft.Core.Failover;
-using PgRaft.Server.Database;
 
 using Xunit;
 
@@ -13,13 +12,13 @@ public sealed class LeavingTests
     {
         await using var script = await FiveAsync(ScriptedLeader.Running, needed: 1);
 
-        Assert.False((await script.HearAsync(Leaving(script))).MayLeave);
+        Assert.False((await script.HearAsync(Leaving(script))).MayRestartForRejoin);
         Assert.Equal([2, 3, 4], script.State.Quorums[^1].Standbys);
-        Assert.False((await script.HearAsync(Leaving(script))).MayLeave);
+        Assert.False((await script.HearAsync(Leaving(script))).MayRestartForRejoin);
 
         await script.HearAsync(script.Primary(1, 2, 3, 4));
 
-        Assert.True((await script.HearAsync(Leaving(script))).MayLeave);
+        Assert.True((await script.HearAsync(Leaving(script))).MayRestartForRejoin);
     }
 
     [Fact]
@@ -28,25 +27,25 @@ public sealed class LeavingTests
         await using var script = await FiveAsync(
             ScriptedLeader.Running with { Mode = SyncMode.Strict }, needed: 4);
 
-        Assert.True((await script.HearAsync(Leaving(script))).MayLeave);
+        Assert.True((await script.HearAsync(Leaving(script))).MayRestartForRejoin);
     }
 
     [Fact]
     public async Task One_of_three_stays_when_another_has_said_that_it_stops()
     {
         await using var script = new ScriptedLeader(ScriptedLeader.Running);
-        var leaving = script.Standby(3) with { WantsToLeave = true };
+        var leaving = script.Standby(3) with { WantsToRejoin = true };
         await script.HearAsync(script.Primary(1, 2), script.Standby(2) with { IsEnding = true });
 
-        Assert.False((await script.HearAsync(leaving)).MayLeave);
+        Assert.False((await script.HearAsync(leaving)).MayRestartForRejoin);
 
         await script.HearAsync(script.Standby(2));
 
-        Assert.True((await script.HearAsync(leaving)).MayLeave);
+        Assert.True((await script.HearAsync(leaving)).MayRestartForRejoin);
     }
 
     private static DatabaseReport Leaving(ScriptedLeader script) =>
-        script.Standby(5) with { WantsToLeave = true, Note = "waiting" };
+        script.Standby(5) with { WantsToRejoin = true, Note = "waiting" };
 
     private static async Task<ScriptedLeader> FiveAsync(FailoverState state, int needed)
     {

@@ -30,7 +30,7 @@ public sealed class MemberRecordTests : IDisposable
             (7612345678901234567UL, 9L, 8L, 50331648UL),
             (record.SystemId, record.Epoch, record.ReportedEpoch, record.ReportedLsn));
         Assert.Equal(
-            [new Timeline(1, -long.MaxValue, 0), new Timeline(2, 8, 50331648)], record.Line);
+            [new Timeline(1, -long.MaxValue, 0), new Timeline(2, 8, 50331648)], record.History);
         Assert.Equal([new Timeline(1, -long.MaxValue, 0)], record.Following);
         Assert.Equal(golden, System.IO.File.ReadAllText(File));
     }

@@ -1,6 +1,5 @@
 // Older quorums stay until the standbys of the present one have all acknowledged commits.
 using PgRaft.Core.Failover;
-using PgRaft.Server.Database;
 
 using Xunit;
 

@@ -22,7 +22,7 @@ internal sealed class ScriptedLeader : IAsyncDisposable
         Epoch = 1,
         Phase = EpochPhase.Running,
         Primary = 1,
-        Line = new TimelineHistory(First),
+        History = new TimelineHistory(First),
         Quorums = [new SyncQuorum(1, 1, 2, 3)],
         FailoverAfterMs = 600_000,
     };
@@ -42,6 +42,8 @@ internal sealed class ScriptedLeader : IAsyncDisposable
     public FakeNode Node { get; } = new(new StateMachine());
 
     public DatabaseLeader Leader { get; }
+
+    public DatabaseOperator Operator => new(Leader);
 
     public FailoverState State => Node.StateMachine.Failover!;
 

@@ -18,7 +18,7 @@ public sealed class SwitchoverOutcomeTests
         await script.HearAsync(script.Primary(1, 2, 3), script.Standby(2), script.Standby(3));
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(30));
 
-        var order = script.Leader.SwitchOverAsync(target, limit.Token);
+        var order = script.Operator.SwitchOverAsync(target, limit.Token);
         await script.HearAsync(script.Primary(1, 2, 3) with { IsDrained = true });
         await script.HearAsync(
         [

@@ -4,6 +4,7 @@
 using System.Globalization;
 
 using PgRaft.Core;
+using PgRaft.Core.Failover;
 using PgRaft.Server.Database;
 
 namespace PgRaft.Server.Tests.Fakes;
@@ -32,9 +33,6 @@ internal sealed class FakeServers
 
 internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDatabase
 {
-    private long _permitEndMs = long.MaxValue;
-    private bool _isHeld;
-
     public int Id => id;
 
     /// <summary>With its timeline history files.</summary>
@@ -62,22 +60,6 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
     /// <summary>Its data needs more WAL.</summary>
     public bool IsIncomplete { get; set; }
 
-    /// <summary>Where the WAL begins that it still has.</summary>
-    public ulong OldestLsn { get; set; }
-
-    public bool IsArchivePaused { get; set; }
-
-    public bool IsEnding { get; set; }
-
-    /// <summary>How far its clock is put forward at each look.</summary>
-    public long SkipMs { get; set; }
-
-    /// <summary>How far that has been so far.</summary>
-    public long SkippedMs { get; private set; }
-
-    /// <summary>Whether it was told to be copied.</summary>
-    public bool WasCloned { get; private set; }
-
     /// <summary>How long it takes to follow another server, or none.</summary>
     public TimeSpan RoleDelay { get; set; }
 
@@ -87,20 +69,28 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
     public bool IsConnected => IsUp && !IsDeaf && Role == ServerRole.Standby && Upstream != 0
         && servers[Upstream] is { IsUp: true, Role: ServerRole.Primary };
 
-    public long NowMs => Environment.TickCount64 + SkippedMs;
+    public long NowMs => Environment.TickCount64;
 
-    public bool IsOpen => _permitEndMs == long.MaxValue;
+    public Permit Permit
+    {
+        get
+        {
+            lock (gate)
+            {
+                return field;
+            }
+        }
 
-    public bool MayCommit => _permitEndMs > NowMs && !_isHeld;
+        set
+        {
+            lock (gate)
+            {
+                field = value;
+            }
+        }
+    } = Permit.NotNeeded;
 
-    public bool IsClosed => _permitEndMs == 0;
-
-    public void SetPermit(long epoch, long endMs, bool isHeld) =>
-        (_permitEndMs, _isHeld) = (endMs, isHeld);
-
-    public void Hold() => _isHeld = true;
-
-    public void Open() => _permitEndMs = long.MaxValue;
+    public bool MayCommit => Permit.Allows(NowMs);
 
     public void Write(ulong bytes)
     {
@@ -111,11 +101,13 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
         }
     }
 
-    public Task<ServerState> LookAsync() => DoAsync(() => SkippedMs += SkipMs);
+    public Task<ServerState> GetStateAsync() => DoAsync(() => { });
 
-    public Task<ServerState> EndSessionsAsync() => LookAsync();
+    public Task<ServerState> EndSessionsAsync() => GetStateAsync();
 
-    public async Task<ServerState> SetRoleAsync(RoleSettings role)
+    public Task<ServerState> SetTokensAsync(IReadOnlyList<MemberToken> tokens) => GetStateAsync();
+
+    public async Task<ServerState> SetRoleAsync(RoleSettings role, string connInfo)
     {
         await Task.Delay(RoleDelay);
         return await DoAsync(() =>
@@ -143,9 +135,8 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
             (File.Exists(before) ? File.ReadAllText(before) : "") + line);
     });
 
-    public Task<ServerState> JoinAsync(JoinKind how, RoleSettings role)
+    public Task<ServerState> JoinAsync(JoinKind how, long epoch, string source)
     {
-        WasCloned |= how == JoinKind.Clone;
         return how != JoinKind.Follow
             ? throw new NotSupportedException($"{how} of server {id}")
             : DoAsync(() => (Role, Upstream) = (ServerRole.Standby, 0));
@@ -186,9 +177,6 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
                 Role = Role,
                 EndLsn = EndLsn,
                 ReplayedLsn = EndLsn - ReplayedBehind,
-                OldestLsn = OldestLsn,
-                IsArchivePaused = IsArchivePaused,
-                IsEnding = IsEnding,
                 Timeline = Timeline,
                 RoleEpoch = RoleEpoch,
                 RoleUpstream = Role == ServerRole.Standby ? Upstream : 0,

@@ -1,6 +1,8 @@
 // What a member must not forget about its database: the newest epoch that it knows, what it has
 // promised, and where its timelines come from. The names of the properties are stored.
 // Threading: immutable. Failure: none.
+using System.Text.Json.Serialization;
+
 namespace PgRaft.Core.Failover;
 
 /// <summary>The content of a member's file "database".</summary>
@@ -19,9 +21,15 @@ public sealed record MemberRecord
     /// <summary>See <see cref="ReportedEpoch"/>.</summary>
     public ulong ReportedLsn { get; init; }
 
+    /// <summary>Where its WAL ended when it started as a primary, until it is appointed or follows;
+    /// 0 = it has not. What it has written beyond may differ from the cluster's WAL, on the same
+    /// timeline.</summary>
+    public ulong RestartedLsn { get; init; }
+
     /// <summary>The timelines that its data went through as a member. Others were begun by hand.
     /// </summary>
-    public IReadOnlyList<Timeline> Line { get; init; } = [];
+    [JsonPropertyName("line")]
+    public IReadOnlyList<Timeline> History { get; init; } = [];
 
     /// <summary>Those of the primary that this server was told to follow: it gets their WAL from
     /// the moment that it connects.</summary>

@@ -10,6 +10,7 @@
 //              has no WAL beside the line                              follows the primary
 //              has diverged                                            rewinds it
 //              has diverged on a timeline whose number is used twice   clones the primary
+//              has restarted as a primary with less WAL than others    clones the primary
 //              was copied or rewound, and needs WAL beside the line    clones the primary
 //
 // The comparison comes before the server connects: one that has diverged would be taken for one
@@ -75,10 +76,9 @@ public static class MemberDecision
         };
     }
 
-    // A standby that is named as the primary has been restarted. It gets no permit, and so the
-    // epoch ends.
+    // A primary that has restarted, also as a standby, gets no permit, and so the epoch ends.
     private static MemberStep Lead(FailoverState state, ServerObservation server) =>
-        server.IsPrimary && !state.Quorums[^1].Equals(server.InForce)
+        server.IsPrimary && server.RestartedLsn == 0 && !state.Quorums[^1].Equals(server.InForce)
             ? MemberStep.ApplyQuorum
             : MemberStep.Wait;
 
@@ -86,25 +86,32 @@ public static class MemberDecision
     {
         // An archive may give it a former primary's WAL after the comparison.
         bool hasLeftLine =
-            server.StoppedAtLsn != 0 && !state.Line.Has(server.History, server.StoppedAtLsn);
+            server.StoppedAtLsn != 0 && !state.History.Has(server.History, server.StoppedAtLsn);
         if (server.Upstream == state.Primary && server.Epoch == state.Epoch && !hasLeftLine)
         {
             return MemberStep.Wait;
         }
 
-        if (server.PrimaryTimeline != state.Line.Newest)
+        if (server.PrimaryTimeline != state.History.Newest)
         {
             return MemberStep.Wait;
         }
 
+        // Its own WAL begins before the fork, and pg_rewind would take that for the cluster's.
+        if (server.RestartedLsn != 0
+            && state.History.AgreesUpTo(server.History, server.EndLsn) > server.RestartedLsn)
+        {
+            return MemberStep.Clone;
+        }
+
         bool isIncomplete = server.NeededLsn != 0;
-        if (state.Line.Has(server.History, server.EndLsn)
-            && (!isIncomplete || state.Line.Has(server.History, server.NeededLsn)))
+        if (state.History.Has(server.History, server.EndLsn)
+            && (!isIncomplete || state.History.Has(server.History, server.NeededLsn)))
         {
             return MemberStep.Follow;
         }
 
-        return isIncomplete || state.Line.SharesNumberWith(server.History)
+        return isIncomplete || state.History.SharesNumberWith(server.History)
             ? MemberStep.Clone
             : MemberStep.Rewind;
     }

@@ -1,0 +1,63 @@
+// A vacancy in which an operator accepts that commits are lost: the standby with the most WAL
+// is appointed, and only what follows has to be complete.
+// Threading: immutable. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <param name="OrderedMs">When the operator said so.</param>
+internal sealed record AcceptedLoss(long OrderedMs)
+{
+    // What a server has that is slow to report would be lost for good.
+    private const int ReportWaitMs = 5000;
+
+    /// <summary>A standby that was up at the order may have the most, also if it is slow to report,
+    /// or still replays and cannot be promoted yet.</summary>
+    public LeaderOrder Next(
+        FailoverState state, LeaderObservations seen, MemberReports reports, long vacantSinceMs)
+    {
+        long deadlineMs = Math.Max(vacantSinceMs, OrderedMs) + ReportWaitMs;
+        bool mayHearMore = seen.NowMs < deadlineMs && seen.Members.Any(
+            m => reports[m.NodeId]?.Report is { IsOff: false } report
+                && (m.NodeId == state.Primary ? seen.NowMs : OrderedMs) - m.HeardMs
+                    < state.FailoverAfterMs
+                && report.SystemId == state.SystemId
+                && (m.Report?.Epoch != state.Epoch || report.IsIncomplete));
+        var judged = state with
+        {
+            Mode = SyncMode.Async,
+            MaxLagBytes = long.MaxValue,
+            Successor = MostComplete(state, seen.Members),
+        };
+        var action = LeaderDecision.Next(judged, seen with
+        {
+            Members =
+            [
+                .. seen.Members.Select(m => m with { IsRestored = false, IsRestarted = false }),
+            ],
+            ReportDeadlineMs = deadlineMs,
+        });
+        if (action.Step == LeaderStep.EndEpoch)
+        {
+            return LeaderOrder.Propose(state, state.Ended(state.Epoch), action.Reason);
+        }
+
+        if (mayHearMore || action.Quorum is not { } alone)
+        {
+            return new LeaderOrder(
+                Reason: action.Reason ?? "not all servers have reported their WAL");
+        }
+
+        // Until a standby has caught up, the new primary alone has all that is left.
+        var next = LeaderDecision.FirstQuorumOf(state, seen, alone.Primary);
+        return LeaderOrder.Propose(
+            state, state.Appointed(state.Epoch, next) with { Successor = 0, Quorums = [alone] },
+            "an operator has accepted the loss of commits");
+    }
+
+    // Of the others than the last primary, which was to be replaced. What they have is known for
+    // certain once they have reported.
+    private static int MostComplete(FailoverState state, IEnumerable<MemberObservation> members) =>
+        members.Where(m => m.NodeId != state.Primary && m.Priority > 0
+                && m.Report?.Epoch == state.Epoch)
+            .OrderByDescending(m => m.Report!.Value.AgreedLsn).ThenByDescending(m => m.Priority)
+            .Select(m => m.NodeId).FirstOrDefault();
+}

@@ -1,0 +1,46 @@
+// How management begins: when every member can read what is agreed, and one server is the primary
+// of all that take part.
+// Threading: pure. Failure: none; the reason says what is missing.
+namespace PgRaft.Core.Failover;
+
+internal static class Bootstrap
+{
+    // Members that do not take part say nothing.
+    private const int WaitForAllMs = 5000;
+
+    public static LeaderOrder Next(
+        ClusterView cluster, MemberReports heard, long sinceMs, long nowMs)
+    {
+        var reports = heard.All.Select(h => h.Report)
+            .Where(r => cluster.Members.Contains(r.NodeId)).ToArray();
+        var primaries = reports.Where(r => r.Role == ServerRole.Primary).ToArray();
+        bool isComplete = reports.Length == cluster.Members.Count
+            || (reports.Length > cluster.Members.Count / 2 && nowMs - sinceMs > WaitForAllMs);
+        string? reason = WhyNot(cluster.DataVersion, isComplete, primaries.Length);
+        if (reason is not null || primaries[0].History is not { } history)
+        {
+            // Members on which it was switched off again say no more.
+            bool isWanted = heard.All.Any(h => nowMs - h.HeardMs < WaitForAllMs);
+            return new LeaderOrder(Reason: isWanted ? reason : null);
+        }
+
+        var first = new FailoverState
+        {
+            SystemId = primaries[0].SystemId,
+            Epoch = 1,
+            Phase = EpochPhase.Running,
+            Primary = primaries[0].NodeId,
+            History = new TimelineHistory(history),
+            Quorums = [new SyncQuorum(primaries[0].NodeId, 0)],
+        };
+        return LeaderOrder.Propose(null, first, "management begins");
+    }
+
+    private static string? WhyNot(int dataVersion, bool isComplete, int primaries) =>
+        dataVersion < DataVersions.WithFailover
+            ? $"not every member is known to read data version {DataVersions.WithFailover}; "
+                + "pgraft.settings_check on the leader names those to start or upgrade"
+        : !isComplete ? "not every member has reported its server"
+        : primaries != 1 ? $"{primaries} of the servers are primaries, and exactly one must be"
+        : null;
+}

@@ -1,0 +1,23 @@
+// What the leader's decisions get from Raft, and what they give back.
+// Threading: immutable. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <summary>The replicated state at one moment.</summary>
+/// <param name="State">Null until management has begun.</param>
+/// <param name="Members">Node ids.</param>
+/// <param name="DataVersion">The newest that all members read.</param>
+/// <param name="UnixMs">The time of day, by which maintenance ends.</param>
+public readonly record struct ClusterView(
+    FailoverState? State, IReadOnlyList<int> Members, int DataVersion, long UnixMs);
+
+/// <summary>What the leader is to do.</summary>
+/// <param name="Proposal">The state to propose, with its revision; null = none.</param>
+/// <param name="Reason">Why it does that, or what it waits for; null = all is well.</param>
+/// <param name="MustYield">It is to give up Raft leadership.</param>
+public readonly record struct LeaderOrder(
+    FailoverState? Proposal = null, string? Reason = null, bool MustYield = false)
+{
+    /// <summary>Proposes a state in the place of another, and of no later one.</summary>
+    public static LeaderOrder Propose(FailoverState? before, FailoverState next, string? reason) =>
+        new(next with { Revision = (before?.Revision ?? 0) + 1 }, reason);
+}

@@ -1,0 +1,252 @@
+// The Raft leader's part in keeping the database available, for one term. Members' reports and the
+// time go in; permits, proposals and their reasons come out. Its phases are those of the epoch.
+// LeaderDecision has the rules that keep commits safe; this adds what depends on time.
+//
+// A primary whose disk hangs is replaced after failover_after, like one that is silent. But it goes
+// on asking for permits, and if it is the Raft leader, the end of its epoch would have to go
+// to that disk. So its last permit ends at failover_after, and it gives up leadership before. A
+// primary that will not be replaced is left as it is: its sessions wait for the disk.
+//
+// Threading: its owner's lock; no I/O, no clock. Failure: none. A proposal that does not go through
+// is ordered again, if it is still due.
+namespace PgRaft.Core.Failover;
+
+/// <summary>The state machine of the leader.</summary>
+public sealed class LeaderState
+{
+    private const int ReportWaitMs = 500;
+    private const int ReportWaitAfterRestartMs = 30_000;
+    private const int HandoverLimitMs = 10_000;
+
+    // Commits wait while a primary tries to hand over. One that cannot is not told again at once.
+    private const int HandoverPauseMs = 60_000;
+
+    private readonly int _selfId;
+    private readonly PrimaryContact _contact;
+    private readonly Rejoins _rejoins;
+    private FailoverState? _state;
+    private long _stateSinceMs;
+    private long _nextHandoverMs;
+    private (SyncQuorum? Quorum, ulong WalEndLsn) _measured;
+    private AcceptedLoss? _acceptedLoss;
+    private bool _hasYielded;
+
+    /// <summary>Begins a term. What another leader has heard, or granted, is not known here.
+    /// </summary>
+    public LeaderState(int selfId, PrimaryContact contact, FailoverState? state, long nowMs)
+    {
+        (_selfId, _contact, _stateSinceMs) = (selfId, contact, nowMs);
+        Permits = new Permits(state, nowMs);
+        Reports = new MemberReports(contact, nowMs);
+        _rejoins = new Rejoins(Reports);
+        Follow(state, nowMs);
+        Permits.RenewedMs = state is null ? nowMs : contact.SilentSinceMs(state, nowMs);
+    }
+
+    /// <summary>Those of this term.</summary>
+    public Permits Permits { get; }
+
+    /// <summary>What the last step waited for; null = nothing.</summary>
+    public string? Waiting { get; private set; }
+
+    internal MemberReports Reports { get; }
+
+    /// <summary>Hears a member. If that is a primary, a majority must have confirmed this leader
+    /// since it asked: the Raft lease counts by a clock that stands still while a virtual machine
+    /// does.</summary>
+    public DatabaseAnswer OnReport(DatabaseReport report, ClusterView cluster, long nowMs)
+    {
+        Follow(cluster.State, nowMs);
+        var last = Reports[report.NodeId];
+        Reports.Add(report, cluster.State, nowMs);
+        if (cluster.State is not { } state)
+        {
+            return new DatabaseAnswer();
+        }
+
+        int permitMs = (int)Math.Clamp(
+            StallLeftMs(state, cluster, nowMs) ?? Permits.LengthMs(state), 0, Permits.LimitMs);
+        bool mayCommit = permitMs > 0 && MayCommit(state, report);
+        if (mayCommit)
+        {
+            Permits.Grant(permitMs, nowMs);
+        }
+
+        var primary = Reports.Recent(state, state.Primary, nowMs) is
+        { Role: ServerRole.Primary, IsRestarted: false } heard && MemberReports.IsOurs(state, heard)
+            ? heard
+            : null;
+        return new DatabaseAnswer
+        {
+            PermitEpoch = mayCommit ? state.Epoch : 0,
+            PermitMs = permitMs,
+            PrimaryHost = primary?.Host,
+            PrimaryPort = primary?.Port ?? 0,
+            PrimaryTimeline = primary?.Timeline,
+            PrimaryEndLsn = primary?.EndLsn ?? 0,
+            PrimaryOldestLsn = primary?.OldestLsn ?? 0,
+            IsPrimaryReady = primary?.HasCheckpoint ?? false,
+            CatchUpLsn = last is { Report.IsRestored: true, HeardMs: var sinceMs }
+                && state.Phase == EpochPhase.Running && report.Epoch == state.Epoch
+                && Reports[state.Primary]?.HeardMs >= sinceMs
+                ? primary?.EndLsn ?? 0
+                : 0,
+            MayRestartForRejoin = report.WantsToRejoin
+                && _rejoins.Approve(state, cluster.Members, report.NodeId, nowMs),
+            Tokens = Reports.Tokens,
+        };
+    }
+
+    /// <summary>An operator accepts that commits are lost in the present vacancy, or does not any
+    /// more.</summary>
+    public void OnForcedFailover(FailoverState state, bool acceptsLoss, long nowMs)
+    {
+        Follow(state, nowMs);
+        _acceptedLoss =
+            acceptsLoss && state.Phase == EpochPhase.Vacant ? new AcceptedLoss(nowMs) : null;
+    }
+
+    /// <summary>What is due now.</summary>
+    public LeaderOrder Step(ClusterView cluster, long nowMs)
+    {
+        Follow(cluster.State, nowMs);
+        var order = cluster.State is { } state
+            ? Next(state, cluster, nowMs)
+            : Bootstrap.Next(cluster, Reports, _stateSinceMs, nowMs);
+        Waiting = order.Proposal is null ? order.Reason : null;
+        return order;
+    }
+
+    // A worker that has just started may go by an old state, with a quorum that no longer counts.
+    private static bool MayCommit(FailoverState state, DatabaseReport report) =>
+        report is { Role: ServerRole.Primary, IsEnding: false, IsRestarted: false }
+        && MemberReports.IsOurs(state, report)
+        && report.InForce is { } inForce && state.Quorums.Contains(inForce.ToQuorum())
+        && LeaderDecision.MayWrite(state, new ServerObservation
+        {
+            NodeId = report.NodeId,
+            Epoch = report.Epoch,
+            IsPrimary = true,
+            History = new TimelineHistory(report.Timeline),
+            EndLsn = report.EndLsn,
+        });
+
+    // Notes when the state has changed.
+    private void Follow(FailoverState? state, long nowMs)
+    {
+        if (ReferenceEquals(_state, state))
+        {
+            return;
+        }
+
+        // A primary that has just been registered has its first permit before it.
+        if (_state?.Epoch != state?.Epoch || _state?.Phase != state?.Phase)
+        {
+            Permits.RenewedMs = Reports.PhaseSinceMs = nowMs;
+        }
+
+        _nextHandoverMs = state?.Successor is > 0 ? nowMs + HandoverPauseMs
+            : state?.Primary != _state?.Primary ? 0
+            : _nextHandoverMs;
+        _acceptedLoss = state?.Phase == EpochPhase.Vacant ? _acceptedLoss : null;
+        (_state, _stateSinceMs) = (state, nowMs);
+    }
+
+    private LeaderOrder Next(FailoverState state, ClusterView cluster, long nowMs)
+    {
+        var primary = Reports[state.Primary]?.Report;
+        if (state.Phase == EpochPhase.Promoting && primary is
+            { Role: ServerRole.Primary, History: { } history } && primary.Epoch == state.Epoch
+            && MemberReports.IsOurs(state, primary))
+        {
+            return LeaderOrder.Propose(
+                state, state.Registered(state.Epoch, new TimelineHistory(history)), null);
+        }
+
+        if (primary is not null
+            && primary.IsOff != (state.PausedUntilMs == FailoverState.PausedIndefinitely))
+        {
+            long untilMs = primary.IsOff ? FailoverState.PausedIndefinitely : 0;
+            return LeaderOrder.Propose(state, state with { PausedUntilMs = untilMs }, null);
+        }
+
+        // Until then the old primary is no candidate.
+        int limitMs = state.Phase == EpochPhase.Running ? HandoverLimitMs : state.FailoverAfterMs;
+        if (state.Successor != 0 && nowMs - _stateSinceMs > limitMs)
+        {
+            return LeaderOrder.Propose(
+                state, state with { Successor = 0 }, "the successor has not taken over in time");
+        }
+
+        var seen = Observe(state, cluster, nowMs);
+        return _acceptedLoss?.Next(state, seen, Reports, _stateSinceMs)
+            ?? OrderOf(LeaderDecision.Next(state, seen), state, cluster, nowMs);
+    }
+
+    private LeaderOrder OrderOf(
+        LeaderAction action, FailoverState state, ClusterView cluster, long nowMs)
+    {
+        var next = action.Step switch
+        {
+            LeaderStep.EndEpoch => state.Ended(state.Epoch),
+            LeaderStep.HandOver => state with { Successor = action.Successor },
+            LeaderStep.Appoint => state.Appointed(state.Epoch, action.Quorum!) with
+            {
+                Successor = 0,
+            },
+            LeaderStep.SetQuorum => state.WithQuorum(state.Epoch, action.Quorum!),
+            LeaderStep.DropOlderQuorums => state.WithOnly(state.Epoch, action.Quorum!),
+            _ => null,
+        };
+        if (next is not null)
+        {
+            return LeaderOrder.Propose(
+                state, next,
+                action.Step == LeaderStep.HandOver
+                    ? Reports[state.Primary]?.Report.Problem
+                    : action.Reason);
+        }
+
+        bool mustYield = !_hasYielded && state.Primary == _selfId
+            && StallLeftMs(state, cluster, nowMs) is not null;
+        _hasYielded |= mustYield;
+        return new LeaderOrder(Reason: action.Reason, MustYield: mustYield);
+    }
+
+    // How long until the primary is replaced for its disk; null = not within the time of a permit.
+    private long? StallLeftMs(FailoverState state, ClusterView cluster, long nowMs) =>
+        state.Phase == EpochPhase.Running
+            && Reports.Recent(state, state.Primary, nowMs) is { } primary
+            && MemberReports.IsStalling(state, primary)
+            && LeaderDecision.MayReplacePrimary(state, Observe(state, cluster, nowMs))
+            ? state.FailoverAfterMs - primary.StalledMs
+            : null;
+
+    private LeaderObservations Observe(FailoverState state, ClusterView cluster, long nowMs) => new(
+        nowMs, Permits.EndMs, Reports.Observe(state, cluster.Members), ObservePrimary(state, nowMs),
+        _stateSinceMs + ReportWaitMs, state.PausedUntilMs > cluster.UnixMs,
+        _stateSinceMs + ReportWaitAfterRestartMs);
+
+    // A primary that was not heard yet may have a permit of another leader. The end of its WAL is
+    // that of the first report with the present quorum: under load the standbys never have all at
+    // once. Before that report the quorum does not count as in force.
+    private PrimaryObservation ObservePrimary(FailoverState state, long nowMs)
+    {
+        var report = Reports[state.Primary]?.Report;
+        var present = state.Quorums[^1];
+        var inForce = report?.InForce?.ToQuorum();
+        bool isCurrent = report?.Revision >= state.Revision;
+        if (isCurrent && !ReferenceEquals(_measured.Quorum, present) && present.Equals(inForce))
+        {
+            _measured = (present, report!.EndLsn);
+        }
+
+        bool isDrained = report?.IsDrained ?? false;
+        return new PrimaryObservation(
+            Permits.RenewedMs, ReferenceEquals(_measured.Quorum, present) ? inForce : null,
+            isDrained ? report!.EndLsn : _measured.WalEndLsn, report?.IsEnding ?? false, isDrained,
+            IsStalled: report?.StalledMs > state.FailoverAfterMs,
+            HasProblem: report?.Problem is not null && nowMs >= _nextHandoverMs,
+            IsRestarted: isCurrent && report is { IsRestarted: true, IsOff: false, Priority: > 0 });
+    }
+}

@@ -1,0 +1,140 @@
+// What an operator's order comes to: the state to propose, or why it is refused.
+// Threading: as LeaderState. Failure: PgraftException that says what was not done, and why.
+namespace PgRaft.Core.Failover;
+
+/// <summary>Checks orders against what the leader has heard.</summary>
+public readonly struct OperatorOrders(
+    LeaderState leader, FailoverState state, IReadOnlyList<int> members, long nowMs)
+{
+    private const string Requested = "as requested";
+
+    /// <summary>Whether the primary's commits wait for as many standbys as strict mode promises, or
+    /// it has no permit to acknowledge any.</summary>
+    public bool IsModeInForce => state.Mode != SyncMode.Strict || nowMs >= leader.Permits.EndMs
+        || (leader.Reports[state.Primary]?.Report is { } primary
+            && primary.Revision >= state.Revision
+            && primary.InForce?.Needed == state.NeededStandbys);
+
+    /// <summary>Makes another server the primary, without losing a commit.</summary>
+    /// <param name="targetId">A standby; 0 = the best one.</param>
+    /// <returns>No proposal if that server is the primary.</returns>
+    public LeaderOrder SwitchOver(int targetId)
+    {
+        if (targetId == state.Primary)
+        {
+            return default;
+        }
+
+        int successor = Successors()
+            .FirstOrDefault(m => targetId == 0 ? !m.IsDelayed : m.NodeId == targetId)?.NodeId
+            ?? throw new PgraftException(
+                StatusCode.WrongState,
+                targetId == 0
+                    ? "no standby can take over now"
+                    : $"node {targetId} cannot take over now",
+                "It must follow the primary, have all of its WAL, and have a "
+                    + "\"pgraft.failover_priority\" above 0.",
+                "pgraft.cluster shows what each member does.");
+        return LeaderOrder.Propose(state, state with { Successor = successor }, Requested);
+    }
+
+    /// <summary>Replaces the primary now. It may be alive, and have more WAL than any other.
+    /// </summary>
+    /// <returns>No proposal if the epoch has ended already.</returns>
+    public LeaderOrder FailOver(bool acceptsLoss)
+    {
+        int primary = state.Primary;
+        var others = leader.Reports.Observe(state, members).Where(m => m.NodeId != primary)
+            .ToArray();
+        var heard = others.Where(IsRecent).ToArray();
+        if (heard.Length == 0)
+        {
+            throw new PgraftException(
+                StatusCode.WrongState, "no other server is available to become the primary");
+        }
+
+        if (!acceptsLoss)
+        {
+            CheckNothingIsLost(state, heard);
+        }
+
+        int successor = others.Where(m => m.Priority > 0).OrderBy(m => m.IsDelayed)
+            .ThenByDescending(m => m.FlushedLsn).Select(m => m.NodeId).FirstOrDefault();
+        return state.Phase == EpochPhase.Vacant
+            ? default
+            : LeaderOrder.Propose(
+                state, state.Ended(state.Epoch) with { Successor = successor }, Requested);
+    }
+
+    /// <summary>Changes what commits wait for, and when a silent primary is replaced.</summary>
+    public LeaderOrder Configure(
+        SyncMode? mode, int? needed, int? failoverAfterMs, long? maxLagBytes)
+    {
+        var next = state with
+        {
+            Mode = mode ?? state.Mode,
+            NeededStandbys = needed ?? state.NeededStandbys,
+            FailoverAfterMs = failoverAfterMs ?? state.FailoverAfterMs,
+            MaxLagBytes = maxLagBytes ?? state.MaxLagBytes,
+        };
+        if ((mode is not null || needed is not null) && next.Mode == SyncMode.Strict
+            && next.NeededStandbys >= members.Count)
+        {
+            throw new PgraftException(
+                StatusCode.BadArgument,
+                $"strict mode cannot wait for {next.NeededStandbys} of {members.Count - 1} "
+                    + "standbys",
+                "No commit would ever be acknowledged. Nothing was changed.",
+                "Add the servers first, or ask for fewer standbys.");
+        }
+
+        return LeaderOrder.Propose(state, next, Requested);
+    }
+
+    /// <summary>Refuses to remove a primary that a standby could replace in order.</summary>
+    public void CheckIsRemovable(int nodeId)
+    {
+        if (state.Phase == EpochPhase.Running && state.Primary == nodeId
+            && leader.Reports.Recent(state, nodeId, nowMs) is
+            { Role: ServerRole.Primary, IsOff: false }
+            && Successors().Any())
+        {
+            throw new PgraftException(
+                StatusCode.WrongState,
+                $"node {nodeId} is the primary",
+                "Without it, clients would wait until another server has replaced it.",
+                "Run pgraft_switchover() first.");
+        }
+    }
+
+    private static void CheckNothingIsLost(FailoverState state, MemberObservation[] heard)
+    {
+        if (!state.IsCoveredBy([.. heard.Where(m => !m.IsRestored).Select(m => m.NodeId)]))
+        {
+            var missing = state.Quorums.SelectMany(q => q.Standbys).Append(state.Primary)
+                .Distinct().Except(heard.Select(m => m.NodeId)).Order();
+            throw new PgraftException(
+                StatusCode.WrongState,
+                "acknowledged commits may exist only on servers that are unavailable",
+                $"No report from: node {string.Join(", ", missing)}.",
+                "Start one of them. If they are permanently lost, pgraft_failover(true) "
+                    + "continues without the last commits.");
+        }
+
+        if (!heard.Any(m => LeaderDecision.IsNearEnough(state, m)))
+        {
+            throw new PgraftException(
+                StatusCode.WrongState,
+                "the standbys lack more of the primary's WAL than max_lag allows",
+                null,
+                "Start the server that was the primary. If it is permanently lost, "
+                    + "pgraft_failover(true) continues without the last commits.");
+        }
+    }
+
+    private bool IsRecent(MemberObservation member) =>
+        leader.Reports.Recent(state, member.NodeId, nowMs) is not null;
+
+    private IEnumerable<MemberObservation> Successors() =>
+        LeaderDecision.Successors(state, leader.Reports.Observe(state, members));
+}

@@ -1,0 +1,36 @@
+// The permits of one term.
+//
+// Why it is hard: a permit may still be valid when its leader is gone. So a leader counts its own
+// from when they were granted, and those of others from its election.
+// Threading: its owner's lock. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <summary>How long permits last, and when the last one ends.</summary>
+public sealed class Permits
+{
+    /// <summary>No permit lasts longer.</summary>
+    public const int LongestMs = 2000;
+
+    internal Permits(FailoverState? state, long nowMs) =>
+        EndMs = nowMs + (state is null ? 0 : LengthMs(state));
+
+    // When the last permit ends that may exist.
+    internal long EndMs { get; private set; }
+
+    // When the primary last had one, or its time to ask began.
+    internal long RenewedMs { get; set; }
+
+    /// <summary>Lower while a shorter failover_after is about to be proposed: whoever leads next
+    /// goes by that alone.</summary>
+    public int LimitMs { get; set; } = LongestMs;
+
+    /// <summary>How long a permit lasts: less than what it takes to be replaced.</summary>
+    public static int LengthMs(FailoverState state) =>
+        Math.Min(LongestMs, state.FailoverAfterMs * 3 / 4);
+
+    internal void Grant(int lengthMs, long nowMs)
+    {
+        RenewedMs = nowMs;
+        EndMs = Math.Max(EndMs, nowMs + lengthMs);
+    }
+}

@@ -1,0 +1,39 @@
+// What a node has learnt of the primary, as the leader or from one. It outlasts terms: the primary
+// and the leader may be lost together.
+// Threading: its owner's lock. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <summary>The last that was heard of the primary.</summary>
+public sealed class PrimaryContact
+{
+    private Timeline _timeline;
+    private ulong _walEndLsn;
+    private int _answeredBy;
+    private long _answeredMs;
+
+    /// <summary>Another node has answered this node's report.</summary>
+    public void OnAnswer(DatabaseAnswer answer, int leaderId, FailoverState? state, long nowMs)
+    {
+        (_answeredBy, _answeredMs) = (leaderId, nowMs);
+        OnWalEnd(state, answer.PrimaryEndLsn);
+    }
+
+    internal void OnWalEnd(FailoverState? state, ulong lsn)
+    {
+        if (lsn != 0 && state is { Phase: EpochPhase.Running })
+        {
+            (_timeline, _walEndLsn) = (state.History.Newest, lsn);
+        }
+    }
+
+    // How much of the primary's WAL a server lacks, as far as is known.
+    internal long LagOf(FailoverState state, ulong endLsn) =>
+        _timeline == state.History.Newest ? Math.Max(0, (long)(_walEndLsn - endLsn)) : 0;
+
+    // For a leader that has just been elected. If the last one was the primary itself, that has
+    // been silent since its last answer. It still gets a moment to ask: its successor has to wait
+    // out a permit anyway.
+    internal long SilentSinceMs(FailoverState state, long nowMs) => _answeredBy != state.Primary
+        ? nowMs
+        : Math.Max(_answeredMs, nowMs - state.FailoverAfterMs + (Permits.LengthMs(state) / 4));
+}

@@ -1,0 +1,60 @@
+// How a primary ends its commits, to hand over or to stop. Commits under way may end, and no other
+// begins. What is flushed when there is none left is all that a client can have been told of.
+// Threading: as MemberState. Failure: none.
+namespace PgRaft.Core.Failover;
+
+internal sealed class Draining
+{
+    // A session that has not ended by then is not waited for.
+    private const int SessionsLimitMs = 300;
+
+    private long? _endingSinceMs;
+    private bool _hasEndedInTurn;
+
+    /// <summary>End of the last commit; 0 = there may be more.</summary>
+    public ulong DrainedLsn { get; private set; }
+
+    public void EndTurn() => _hasEndedInTurn = false;
+
+    /// <summary>The primary goes on.</summary>
+    public void Reset() => (DrainedLsn, _endingSinceMs) = (0, null);
+
+    /// <summary>Once a turn.</summary>
+    public MemberOrder? EndSessions(ServerState server)
+    {
+        bool isDue = server.Sessions > 0 && !_hasEndedInTurn;
+        _hasEndedInTurn |= isDue;
+        return isDue ? new MemberOrder.EndSessions() : null;
+    }
+
+    public bool AwaitsSessions(ServerState server, long nowMs) =>
+        server.Sessions > 0 && nowMs - (_endingSinceMs ??= nowMs) < SessionsLimitMs;
+
+    public MemberOrder? Next(ServerState server, long nowMs)
+    {
+        var permit = server.Permit;
+        if (DrainedLsn != 0 || server.Role != ServerRole.Primary || permit.IsOpen)
+        {
+            return null;
+        }
+
+        if (!permit.IsClosed && !permit.IsHeld)
+        {
+            return new MemberOrder.SetPermit(permit with { IsHeld = true });
+        }
+
+        if (server.Committing > 0 && !permit.IsClosed)
+        {
+            return null;
+        }
+
+        // What they write now is rolled back, and a standby that got it would have to be rewound.
+        if (AwaitsSessions(server, nowMs))
+        {
+            return EndSessions(server);
+        }
+
+        DrainedLsn = server.EndLsn;
+        return null;
+    }
+}

@@ -1,0 +1,184 @@
+// How a member's server becomes a standby of the primary: as it is, rewound, or copied anew.
+//
+// It restarts without an upstream, and is compared again: a primary writes WAL until the moment
+// that it ends, and until a copy is complete another server may have become the primary.
+// Threading: as MemberState. Failure: none.
+namespace PgRaft.Core.Failover;
+
+internal sealed class Joining(Roles roles, Draining draining)
+{
+    public const string StoppingReceiver =
+        "it waits for its WAL receiver to stop, and for the end of its WAL";
+
+    // A standby may get WAL from an archive, which nothing shows but that it has more.
+    private const int StuckMs = 10_000;
+
+    // An archiver that has made no progress for so long is not waited for.
+    private const int ArchiverLimitMs = 30_000;
+
+    private (ulong Lsn, long Epoch, long SinceMs) _standing;
+    private bool _isTooFarBehind;
+    private (int Files, long SinceMs) _unarchived;
+    private TimelineHistory? _cleanedFor;
+
+    public static RoleSettings Follower(in Turn turn, string host) =>
+        new(turn.State.Epoch, turn.State.Primary)
+        {
+            Connection = (host, turn.Answer.PrimaryPort, turn.ConnInfo),
+        };
+
+    /// <summary>The primary no longer has the WAL that it needs, and no archive has it. That holds
+    /// until it gets more, also while it tries to connect.</summary>
+    public bool IsTooFarBehind(in Turn turn)
+    {
+        var server = turn.Server;
+        if ((server.EndLsn, turn.State.Epoch) != (_standing.Lsn, _standing.Epoch))
+        {
+            (_standing, _isTooFarBehind) = ((server.EndLsn, turn.State.Epoch, turn.NowMs), false);
+        }
+
+        return _isTooFarBehind = server.EndLsn < turn.Answer.PrimaryOldestLsn
+            && server is { Role: ServerRole.Standby, EndLsn: > 0, IsDelayed: false }
+            && (_isTooFarBehind
+                || (!server.IsReceiving && turn.NowMs - _standing.SinceMs > StuckMs));
+    }
+
+    public Move Next(in Turn turn, MemberStep step)
+    {
+        var (state, server, record) = (turn.State, turn.Server, turn.Record);
+        if (turn.Answer.PrimaryHost is not { } host)
+        {
+            return new Move(MemberPhase.Joining, Reason: "it waits for the primary");
+        }
+
+        // How much WAL a standby has is known once it gets no more, from whomever.
+        if (!turn.IsPrimary
+            && (server.EndLsn == 0 || server.IsReceiving || server.RoleUpstream != 0))
+        {
+            return new Move(
+                MemberPhase.StoppingReceiver, roles.Set(new RoleSettings(record.Epoch), turn.NowMs),
+                StoppingReceiver, IsBusy: true);
+        }
+
+        if (turn.IsPrimary && turn.CloseGate() is { } close)
+        {
+            return Busy(close);
+        }
+
+        if (record.Epoch != state.Epoch)
+        {
+            return Busy(new MemberOrder.Save(record with { Epoch = state.Epoch }));
+        }
+
+        // Without the files that it has removed, its history is known only after the restart.
+        if (server.AimsAtRemovedTimeline)
+        {
+            return (turn.IsPrimary ? null : RememberTimelines(turn)) is { } save
+                ? Busy(save)
+                : Restart(turn, JoinKind.Follow);
+        }
+
+        return step switch
+        {
+            MemberStep.Follow when !turn.IsPrimary && !server.IsTorn => Busy(
+                RememberTimelines(turn) ?? roles.Set(Follower(turn, host), turn.NowMs)),
+            MemberStep.Follow => Restart(turn, JoinKind.Follow),
+            MemberStep.Rewind => Restart(turn, JoinKind.Rewind),
+            _ => Restart(turn, JoinKind.Clone),
+        };
+    }
+
+    private static Move Busy(MemberOrder? order, string? reason = null) =>
+        new(MemberPhase.Joining, order, reason, IsBusy: true);
+
+    // It gets their WAL from the moment that it connects. Abandoned timelines are removed only
+    // once: an archive could bring the files back at each restart.
+    private MemberOrder? RememberTimelines(in Turn turn)
+    {
+        var (registered, record) = (turn.State.History, turn.Record);
+        if (record.Following.SequenceEqual(registered.Timelines) && record.RestartedLsn == 0)
+        {
+            return null;
+        }
+
+        if (_cleanedFor != registered)
+        {
+            _cleanedFor = registered;
+            return new MemberOrder.RemoveAbandoned(
+                registered, Math.Max(turn.Server.EndLsn, turn.Server.NeededLsn));
+        }
+
+        return new MemberOrder.Save(
+            record with { Following = registered.Timelines, RestartedLsn = 0 });
+    }
+
+    private Move Restart(in Turn turn, JoinKind how)
+    {
+        var (state, server) = (turn.State, turn.Server);
+
+        // The new role ends the wait for standbys, and so shows commits that none of them has.
+        if (turn.IsPrimary && draining.AwaitsSessions(server, turn.NowMs))
+        {
+            return Busy(draining.EndSessions(server));
+        }
+
+        if (roles.Set(new RoleSettings(state.Epoch), turn.NowMs) is { } role)
+        {
+            return Busy(role);
+        }
+
+        if (how != JoinKind.Follow && WaitToReplaceData(turn) is { } wait)
+        {
+            return wait;
+        }
+
+        var registered = state.History.Timelines;
+        var next = how == JoinKind.Follow
+            ? null
+            : turn.Record with { History = registered, Following = [], RestartedLsn = 0 };
+        return Busy(new MemberOrder.Restart(how, state.Epoch, state.Primary, next)) with
+        {
+            WantsToRejoin = next is not null,
+        };
+    }
+
+    private Move? WaitToReplaceData(in Turn turn)
+    {
+        var server = turn.Server;
+        if (server.IsDelayed)
+        {
+            return new Move(MemberPhase.LeftAlone)
+            {
+                Note = "it has diverged, and is not rewound or copied while its replay is delayed "
+                    + "or paused",
+            };
+        }
+
+        if (server.Unarchived < _unarchived.Files || _unarchived.Files == 0)
+        {
+            _unarchived = (server.Unarchived, turn.NowMs);
+        }
+
+        if (server.Unarchived > 0 && turn.NowMs - _unarchived.SinceMs < ArchiverLimitMs)
+        {
+            return new Move(MemberPhase.Joining)
+            {
+                Note = "waiting to be rewound or copied until its WAL is archived",
+            };
+        }
+
+        if (!turn.Answer.IsPrimaryReady)
+        {
+            return Busy(null, "it waits for a checkpoint of the primary, to be rewound or copied");
+        }
+
+        // While its data is replaced it has no vote, and without a majority nothing is written.
+        return turn.Answer.MayRestartForRejoin
+            ? null
+            : Busy(null) with
+            {
+                Note = "waiting to be rewound or copied until the others form a majority",
+                WantsToRejoin = true,
+            };
+    }
+}

@@ -1,0 +1,113 @@
+// What goes into a member's decisions, and the orders that come out.
+// Threading: immutable. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <summary>A member's settings.</summary>
+/// <param name="Priority">pgraft.failover_priority.</param>
+/// <param name="Host">Where standbys reach its server.</param>
+/// <param name="Port">See <paramref name="Host"/>.</param>
+/// <param name="ConnInfo">pgraft.replication_conninfo.</param>
+public readonly record struct MemberSettings(int Priority, string Host, int Port, string ConnInfo);
+
+/// <summary>All that a member decides by.</summary>
+/// <param name="State">As far as it has applied the log; null = management has not begun.</param>
+/// <param name="Server">Read after its last order was executed.</param>
+/// <param name="Record">What is on its disk; null = it has had no part yet.</param>
+/// <param name="Members">Node ids.</param>
+/// <param name="Settings">Its own.</param>
+public readonly record struct MemberInput(
+    FailoverState? State, ServerState Server, MemberRecord? Record, IReadOnlyList<int> Members,
+    MemberSettings Settings);
+
+/// <summary>What a server's replication settings are to say.</summary>
+/// <param name="Epoch">Of the role.</param>
+/// <param name="Upstream">Node id of the primary, to follow it or to be it; 0 = none.</param>
+/// <param name="Quorum">Whom the server's own commits need; null = nobody.</param>
+public sealed record RoleSettings(long Epoch, int Upstream = 0, SyncQuorum? Quorum = null)
+{
+    /// <summary>Of the primary to follow; null = none.</summary>
+    public (string Host, int Port, string ConnInfo)? Connection { get; init; }
+
+    /// <summary>Node ids of those whose WAL is kept while they are unreachable.</summary>
+    public IReadOnlyList<int> Members { get; init; } = [];
+}
+
+/// <summary>One thing to be done.</summary>
+public abstract record MemberOrder
+{
+    /// <summary>Tell the leader; this ends the turn.</summary>
+    public sealed record Ask(DatabaseReport Report) : MemberOrder;
+
+    /// <summary>Write the record, durably.</summary>
+    public sealed record Save(MemberRecord Record) : MemberOrder;
+
+    /// <summary>Replace the permit in shared memory.</summary>
+    /// <param name="Permit">The new one.</param>
+    /// <param name="IsFencing">The last one ended long ago, which an operator has to know.</param>
+    public sealed record SetPermit(Permit Permit, bool IsFencing = false) : MemberOrder;
+
+    /// <summary>Change PostgreSQL's settings.</summary>
+    public sealed record SetRole(RoleSettings Role) : MemberOrder;
+
+    /// <summary>Admit standbys by these; none = by their names.</summary>
+    public sealed record SetTokens(IReadOnlyList<MemberToken> Tokens) : MemberOrder;
+
+    /// <summary>Begin the promotion.</summary>
+    public sealed record Promote : MemberOrder;
+
+    /// <summary>End the sessions of clients.</summary>
+    public sealed record EndSessions : MemberOrder;
+
+    /// <summary>Remove the files of later timelines that are not the cluster's.</summary>
+    public sealed record RemoveAbandoned(TimelineHistory Registered, ulong EndLsn) : MemberOrder;
+
+    /// <summary>The restored server has all acknowledged commits again.</summary>
+    public sealed record ForgetRestore : MemberOrder;
+
+    /// <summary>Restart as a standby without an upstream.</summary>
+    /// <param name="How">With which data.</param>
+    /// <param name="Epoch">Whose primary, or a later one, is the source.</param>
+    /// <param name="Primary">Its node id.</param>
+    /// <param name="Next">The record that belongs to the new data; null = the data stays.</param>
+    public sealed record Restart(JoinKind How, long Epoch, int Primary, MemberRecord? Next)
+        : MemberOrder;
+}
+
+/// <summary>Where a member is in its work.</summary>
+public enum MemberPhase
+{
+    /// <summary>Management has not begun, or the server still recovers.</summary>
+    Starting,
+
+    /// <summary>Its data is not the cluster's to use or to replace, or an order has failed.
+    /// </summary>
+    LeftAlone,
+
+    /// <summary>It leaves its primary, to learn how much WAL it has.</summary>
+    StoppingReceiver,
+
+    /// <summary>It has left the last epoch, and waits for the next primary.</summary>
+    Reported,
+
+    /// <summary>It is appointed.</summary>
+    Promoting,
+
+    /// <summary>It asks for permits.</summary>
+    Primary,
+
+    /// <summary>It ends its commits, to hand over or to stop.</summary>
+    Draining,
+
+    /// <summary>It was the primary before its start, or had reported, and waits for the epoch
+    /// to end.</summary>
+    Restarted,
+
+    /// <summary>It prepares to follow the primary.</summary>
+    Joining,
+
+    /// <summary>It has the primary as its upstream.</summary>
+    Following,
+
+    /// <summary>Its server stops or restarts, and it takes no more steps.</summary>
+    AwaitingRestart,
+}

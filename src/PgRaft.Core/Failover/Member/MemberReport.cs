@@ -1,0 +1,82 @@
+// What a member says of its server, as far as that follows from its input alone.
+// Threading: pure. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <summary>Describes a member's server.</summary>
+public static class MemberReport
+{
+    /// <summary>The report of a member that has no part in what is under way.</summary>
+    public static DatabaseReport Of(int nodeId, in MemberInput input)
+    {
+        var (state, server, record) = (input.State, input.Server, input.Record);
+        var history = server.Role == ServerRole.Starting ? null : HistoryOf(nodeId, server, record);
+
+        // A new primary's timeline is registered once this member remembers where it comes from.
+        // It would call it something else from then on, and get no permit.
+        bool mayBeRegistered = server.Role == ServerRole.Primary
+            && (record is null || record.History.Contains(history!.Newest))
+            && (state is null || (state.Phase != EpochPhase.Running && record?.RestartedLsn == 0));
+        return new DatabaseReport
+        {
+            NodeId = nodeId,
+            Revision = state?.Revision ?? 0,
+            SystemId = server.SystemId,
+            Role = server.Role,
+            Epoch = record?.Epoch ?? 0,
+            ReportedEpoch = record?.ReportedEpoch ?? 0,
+            ReportedLsn = record?.ReportedLsn ?? 0,
+            EndLsn = server.EndLsn,
+            ReplayedLsn = server.ReplayedLsn,
+            LagMs = server.LagMs,
+            Timeline = history?.Newest ?? default,
+            History = mayBeRegistered ? [.. history!.Timelines] : null,
+            Host = input.Settings.Host,
+            Port = input.Settings.Port,
+            Standbys = server.Standbys.Count > 0 ? [.. server.Standbys] : null,
+            OldestLsn = server.OldestLsn,
+            HasCheckpoint = server.HasCheckpoint,
+            StalledMs = server.StalledMs,
+            IsIncomplete = server.IsIncomplete,
+            IsRestored = server.IsRestored,
+            IsRestarted = record?.RestartedLsn is > 0,
+            IsDelayed = server.IsDelayed,
+            Problem = server.Problem,
+
+            // Restored settings may name the primary of an epoch that the member has left.
+            Token = server.RoleUpstream != 0 && server.RoleEpoch < record?.Epoch
+                ? ~server.Token
+                : server.Token,
+        };
+    }
+
+    // Where a timeline comes from is taken from what the member remembers. One that it does not
+    // know matches no other.
+    internal static TimelineHistory HistoryOf(int nodeId, ServerState server, MemberRecord? record)
+    {
+        var timelines = new Timeline[server.Timelines.Count];
+        for (int i = 0; i < timelines.Length; i++)
+        {
+            var timeline = server.Timelines[i];
+            long? origin = OriginIn(record?.History, timeline)
+                ?? (server.Role == ServerRole.Primary
+                    ? null
+                    : OriginIn(record?.Following, timeline));
+            timelines[i] = timeline with { Origin = origin ?? long.MinValue + nodeId };
+        }
+
+        return new TimelineHistory(timelines);
+    }
+
+    private static long? OriginIn(IReadOnlyList<Timeline>? known, Timeline timeline)
+    {
+        for (int i = 0; known is not null && i < known.Count; i++)
+        {
+            if (known[i].Number == timeline.Number && known[i].StartLsn == timeline.StartLsn)
+            {
+                return known[i].Origin;
+            }
+        }
+
+        return null;
+    }
+}

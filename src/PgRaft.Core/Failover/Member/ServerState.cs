@@ -1,0 +1,163 @@
+// PostgreSQL at one moment, as its member sees it.
+// Threading: immutable. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <summary>What a server is now; the numbers are those of PgraftServerRole in the ABI.</summary>
+public enum ServerRole
+{
+    /// <summary>It recovers, and will be one of the others.</summary>
+    Starting = 0,
+
+    /// <summary>It replays WAL.</summary>
+    Standby = 1,
+
+    /// <summary>It writes WAL, whether it has a permit to commit or not.</summary>
+    Primary = 2,
+}
+
+/// <summary>How a server becomes a standby; the numbers are those of PgraftJoin in the ABI.
+/// </summary>
+public enum JoinKind
+{
+    /// <summary>As it is.</summary>
+    Follow = 0,
+
+    /// <summary>After pg_rewind.</summary>
+    Rewind = 1,
+
+    /// <summary>With a copy of the primary's data.</summary>
+    Clone = 2,
+}
+
+/// <summary>A member that follows a primary, as that one sees it.</summary>
+/// <param name="NodeId">Who.</param>
+/// <param name="FlushedLsn">What it has on its disk.</param>
+/// <param name="IsCaughtUp">Whether it gets new WAL as it is written.</param>
+public sealed record FollowingServer(int NodeId, ulong FlushedLsn, bool IsCaughtUp);
+
+/// <summary>A server at one moment; mirrors PgraftDatabase in the ABI.</summary>
+public sealed record ServerState
+{
+    /// <summary>PostgreSQL's identifier of its data.</summary>
+    public required ulong SystemId { get; init; }
+
+    /// <summary>What it is.</summary>
+    public required ServerRole Role { get; init; }
+
+    /// <summary>End of its WAL that is on disk; 0 = not known.</summary>
+    public ulong EndLsn { get; init; }
+
+    /// <summary>How far a standby has replayed.</summary>
+    public ulong ReplayedLsn { get; init; }
+
+    /// <summary>Where the WAL begins that a primary still has.</summary>
+    public ulong OldestLsn { get; init; }
+
+    /// <summary>That its WAL ends on.</summary>
+    public int Timeline { get; init; }
+
+    /// <summary>How old the last commit is that a standby has replayed, if it has newer ones.
+    /// </summary>
+    public long LagMs { get; init; }
+
+    /// <summary>Epoch and upstream that a standby goes by; see <see cref="RoleSettings"/>.
+    /// </summary>
+    public long RoleEpoch { get; init; }
+
+    /// <summary>See <see cref="RoleEpoch"/>.</summary>
+    public int RoleUpstream { get; init; }
+
+    /// <summary>Whether a standby may still get WAL.</summary>
+    public bool IsReceiving { get; init; }
+
+    /// <summary>Whether a primary has had a checkpoint on its timeline: pg_rewind goes by that.
+    /// </summary>
+    public bool HasCheckpoint { get; init; }
+
+    /// <summary>Transactions whose commit is under way.</summary>
+    public int Committing { get; init; }
+
+    /// <summary>Clients that are connected.</summary>
+    public int Sessions { get; init; }
+
+    /// <summary>The port of PostgreSQL.</summary>
+    public int Port { get; init; }
+
+    /// <summary>The server stops or restarts, or its postmaster is gone.</summary>
+    public bool IsEnding { get; init; }
+
+    /// <summary>How long commits of a primary have waited for its disk, which finishes no write.
+    /// </summary>
+    public long StalledMs { get; init; }
+
+    /// <summary>A standby's WAL ends in the first half of a record. It has to start again before it
+    /// can follow a primary that does not have the second.</summary>
+    public bool IsTorn { get; init; }
+
+    /// <summary>A standby was copied or rewound, and its data is not consistent before it has more
+    /// WAL. Promoted now, it would not start again.</summary>
+    public bool IsIncomplete { get; init; }
+
+    /// <summary>Up to where such a standby's data needs WAL; 0 = its own WAL says so.</summary>
+    public ulong NeededLsn { get; init; }
+
+    /// <summary>The timeline that <see cref="NeededLsn"/> is on.</summary>
+    public int NeededTimeline { get; init; }
+
+    /// <summary>How often all its processes had to be started again within the last minute.
+    /// </summary>
+    public int Crashes { get; init; }
+
+    /// <summary>Of a primary: the members that follow it.</summary>
+    public IReadOnlyList<FollowingServer> Standbys { get; init; } = [];
+
+    /// <summary>Of a primary: where the WAL ended that it found at its start.</summary>
+    public ulong StartedLsn { get; init; }
+
+    /// <summary>What its WAL receiver connects with; no copy of the server has it.</summary>
+    public ulong Token { get; init; }
+
+    /// <summary>Somebody has delayed or paused its replay.</summary>
+    public bool IsDelayed { get; init; }
+
+    /// <summary>Its data comes from a recovery that somebody has ordered.</summary>
+    public bool IsRecovered { get; init; }
+
+    /// <summary>WAL files that wait for its archiver.</summary>
+    public int Unarchived { get; init; }
+
+    /// <summary>What its sessions go by. This and the rest do not come from the shim.</summary>
+    public Permit Permit { get; init; }
+
+    /// <summary>The timelines of its WAL by its history files, which do not tell origins.</summary>
+    public IReadOnlyList<Timeline> Timelines { get; init; } = [];
+
+    /// <summary>Its data is older than what it once had, until it has caught up.</summary>
+    public bool IsRestored { get; init; }
+
+    /// <summary>It aims at a timeline whose files were removed, until it restarts.</summary>
+    public bool AimsAtRemovedTimeline { get; init; }
+
+    /// <summary>Why it would be a bad primary, for people; null = it would not.</summary>
+    public string? Problem { get; init; }
+}
+
+/// <summary>Whether a server may commit: one word in its shared memory, which is all 0 after a
+/// start.</summary>
+/// <param name="Epoch">In which epoch; also that of the standbys that it admits.</param>
+/// <param name="EndMs">Until when, on the member's clock; 0 = not at all.</param>
+/// <param name="IsHeld">Commits under way may end, and no other may begin.</param>
+public readonly record struct Permit(long Epoch, long EndMs = 0, bool IsHeld = false)
+{
+    /// <summary>That of a server whose replication is not managed.</summary>
+    public static Permit NotNeeded => new(0, long.MaxValue);
+
+    /// <summary>Whether commits need no permit.</summary>
+    public bool IsOpen => EndMs == long.MaxValue;
+
+    /// <summary>Whether no commit can be acknowledged.</summary>
+    public bool IsClosed => EndMs == 0;
+
+    /// <summary>Whether a commit that begins at that time may go on.</summary>
+    public bool Allows(long nowMs) => !IsHeld && EndMs > nowMs;
+}

@@ -1,0 +1,44 @@
+// A member's input once it takes part, with what follows from it at once; and what a decision
+// about it comes to.
+// Threading: immutable. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <param name="State">Replicated.</param>
+/// <param name="Server">Its own.</param>
+/// <param name="Record">On its disk.</param>
+/// <param name="History">The server's timelines, with their origins.</param>
+/// <param name="Answer">The leader's last, which may be of an earlier state.</param>
+/// <param name="ConnInfo">pgraft.replication_conninfo.</param>
+/// <param name="NowMs">Its clock.</param>
+internal readonly record struct Turn(
+    FailoverState State, ServerState Server, MemberRecord Record, TimelineHistory History,
+    DatabaseAnswer Answer, string ConnInfo, long NowMs)
+{
+    public bool IsPrimary => Server.Role == ServerRole.Primary;
+
+    /// <summary>Whether it gets WAL of the registered timeline from the epoch's primary.</summary>
+    public bool IsStreaming => State.Phase == EpochPhase.Running && Record.Epoch == State.Epoch
+        && Server is { Role: ServerRole.Standby, IsReceiving: true }
+        && Server.RoleEpoch == State.Epoch && Server.RoleUpstream == State.Primary
+        && History.Newest.Number == State.History.Newest.Number;
+
+    /// <summary>Null if no commit is acknowledged, and only standbys of this epoch connect.
+    /// </summary>
+    public MemberOrder? CloseGate() => Server.Permit.IsClosed && Server.Permit.Epoch == State.Epoch
+        ? null
+        : new MemberOrder.SetPermit(new Permit(State.Epoch));
+}
+
+/// <param name="Phase">That the member is in.</param>
+/// <param name="Order">Null = nothing more in this turn.</param>
+/// <param name="Reason">What it waits for, for people; null = nothing worth telling.</param>
+/// <param name="IsBusy">Others wait for it, so the next turn is due at once.</param>
+internal readonly record struct Move(
+    MemberPhase Phase, MemberOrder? Order = null, string? Reason = null, bool IsBusy = false)
+{
+    /// <summary>Why it takes no part meanwhile.</summary>
+    public string? Note { get; init; }
+
+    /// <summary>It waits for the leader's approval to restart.</summary>
+    public bool WantsToRejoin { get; init; }
+}

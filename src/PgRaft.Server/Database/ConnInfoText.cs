@@ -1,0 +1,61 @@
+// libpq's connection strings of the form "name=value name='value'".
+// Threading: pure. Failure: text that is not of that form is left for libpq to refuse.
+using System.Text;
+
+namespace PgRaft.Server.Database;
+
+internal static class ConnInfoText
+{
+    /// <summary>The parameters in their order; null = the text is not of that form.</summary>
+    public static List<(string Name, string Value)>? Parse(string text)
+    {
+        var parameters = new List<(string, string)>();
+        var rest = text.AsSpan().TrimStart();
+        while (!rest.IsEmpty)
+        {
+            int equals = rest.IndexOf('=');
+            string name = rest[..Math.Max(equals, 0)].TrimEnd().ToString();
+            if (name.Length == 0 || !name.All(c => char.IsAsciiLetterOrDigit(c) || c == '_'))
+            {
+                return null;
+            }
+
+            rest = rest[(equals + 1)..].TrimStart();
+            if (ReadValue(ref rest) is not { } value)
+            {
+                return null;
+            }
+
+            parameters.Add((name, value));
+            rest = rest.TrimStart();
+        }
+
+        return parameters;
+    }
+
+    /// <summary>A value as it has to be written.</summary>
+    public static string Quote(string value) =>
+        value.Length > 0 && !value.Any(c => char.IsWhiteSpace(c) || c is '\'' or '\\')
+            ? value
+            : "'" + value.Replace("\\", "\\\\", StringComparison.Ordinal)
+                .Replace("'", "\\'", StringComparison.Ordinal) + "'";
+
+    private static string? ReadValue(ref ReadOnlySpan<char> rest)
+    {
+        var value = new StringBuilder();
+        bool isQuoted = rest.StartsWith('\'');
+        int at = isQuoted ? 1 : 0;
+        for (; at < rest.Length && (isQuoted ? rest[at] != '\'' : !char.IsWhiteSpace(rest[at]));
+            at++)
+        {
+            if (rest[at] != '\\' || ++at < rest.Length)
+            {
+                value.Append(rest[at]);
+            }
+        }
+
+        bool isWhole = !isQuoted || at < rest.Length;
+        rest = rest[Math.Min(at + 1, rest.Length)..];
+        return isWhole ? value.ToString() : null;
+    }
+}

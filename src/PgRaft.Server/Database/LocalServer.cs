@@ -1,0 +1,162 @@
+// A member's own server and files: reads their state, and executes the orders of MemberState.
+//
+// The shim leaves the file "restored" in data_dir when it starts on data that is older than what
+// the server had (rejoin.c). It is removed here once the server has caught up.
+// Threading: the member's loop; Record from any thread. Failure: an order that fails is logged
+// once, and its error returned.
+using Microsoft.Extensions.Logging;
+
+using PgRaft.Core.Failover;
+using PgRaft.Server.Logging;
+
+namespace PgRaft.Server.Database;
+
+/// <param name="database">PostgreSQL.</param>
+/// <param name="selfId">Node id.</param>
+/// <param name="dataDirectory">pgraft.data_dir.</param>
+/// <param name="databaseDirectory">PostgreSQL's data directory.</param>
+/// <param name="logger">For what an operator has to know.</param>
+internal sealed class LocalServer(
+    IDatabase database, int selfId, string dataDirectory, string databaseDirectory, ILogger logger)
+{
+    private readonly ServerProblems _problems = new(databaseDirectory);
+    private volatile MemberRecord? _record;
+    private bool _isRestored;
+    private bool _aimsAtRemovedTimeline;
+    private long _joinedEpoch;
+    private string? _loggedFailure;
+
+    /// <summary>As it is on the disk.</summary>
+    public MemberRecord? Record => _record;
+
+    private string RestoredPath => Path.Combine(dataDirectory, "restored");
+
+    public void Open()
+    {
+        _record = MemberRecordFile.Read(dataDirectory);
+
+        // Release 1.1 did not keep the timelines in a file for the shim.
+        _record?.WriteTimelines(dataDirectory);
+        _isRestored = File.Exists(RestoredPath);
+    }
+
+    public async Task<ServerState> GetStateAsync()
+    {
+        var permit = database.Permit;
+        var server = await database.GetStateAsync().ConfigureAwait(false);
+        int newest = Math.Max(Math.Max(server.Timeline, server.NeededTimeline), 1);
+        return server with
+        {
+            Permit = permit,
+            Timelines = TimelineFiles.Read(databaseDirectory, newest),
+            IsRestored = _isRestored,
+            AimsAtRemovedTimeline = _aimsAtRemovedTimeline,
+            Problem = _problems.Find(server, database.NowMs),
+        };
+    }
+
+    /// <summary>Returns why it has failed; null = it has not.</summary>
+    public async Task<string?> ExecuteAsync(
+        MemberOrder order, DatabaseOptions options, FailoverState? state, DatabaseAnswer answer)
+    {
+        try
+        {
+            await (order switch
+            {
+                MemberOrder.SetRole(var role) => database.SetRoleAsync(
+                    role,
+                    role.Connection is var (host, port, _)
+                        ? options.ConnInfoOf(host, port, selfId, role.Epoch)
+                        : ""),
+                MemberOrder.SetTokens(var tokens) => database.SetTokensAsync(tokens),
+                MemberOrder.Promote => database.PromoteAsync(),
+                MemberOrder.EndSessions => database.EndSessionsAsync(),
+                MemberOrder.Restart restart => RestartAsync(restart, options, answer),
+                _ => Execute(order, state),
+            }).ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception e) when (e is not OutOfMemoryException)
+        {
+            string failure = ErrorText.Of(e);
+            if (failure != _loggedFailure)
+            {
+                _loggedFailure = failure;
+                logger.DatabaseTurnFailed(failure);
+            }
+
+            return failure;
+        }
+    }
+
+    public async Task DetachAsync()
+    {
+        MemberRecordFile.Delete(dataDirectory);
+        _record = null;
+        ForgetRestore();
+        if ((await database.SetTokensAsync([]).ConfigureAwait(false)).Role == ServerRole.Primary)
+        {
+            // Its commits would go on waiting for standbys, and the next start be closed.
+            await database.SetRoleAsync(new RoleSettings(0), "").ConfigureAwait(false);
+        }
+
+        database.Permit = Permit.NotNeeded;
+        logger.DatabaseDetached();
+    }
+
+    // Those that need no other thread.
+    private Task Execute(MemberOrder order, FailoverState? state)
+    {
+        switch (order)
+        {
+            case MemberOrder.Save(var record):
+                record.Write(dataDirectory);
+                _record = record;
+                break;
+            case MemberOrder.SetPermit(var permit, var isFencing):
+                database.Permit = permit;
+                if (isFencing)
+                {
+                    logger.DatabaseFenced(state!.FailoverAfterMs);
+                }
+
+                break;
+            case MemberOrder.RemoveAbandoned(var registered, var endLsn):
+                _aimsAtRemovedTimeline |=
+                    TimelineFiles.RemoveAbandoned(databaseDirectory, registered, endLsn);
+                break;
+            case MemberOrder.ForgetRestore:
+                ForgetRestore();
+                break;
+            default:
+                throw new ArgumentOutOfRangeException(nameof(order));
+        }
+
+        return Task.CompletedTask;
+    }
+
+    private Task<ServerState> RestartAsync(
+        MemberOrder.Restart order, DatabaseOptions options, DatabaseAnswer answer)
+    {
+        string source = options.SourceOf(
+        [
+            .. (answer.Members ?? []).Where(m => m.NodeId != selfId && m.Address is not null)
+                .OrderByDescending(m => m.NodeId == order.Primary).Select(m => m.Address!),
+        ]);
+        order.Next?.WriteNext(dataDirectory);
+        if (_joinedEpoch != order.Epoch)
+        {
+            _joinedEpoch = order.Epoch;
+            logger.DatabaseJoins(order.Primary, order.How.ToString().ToLowerInvariant());
+        }
+
+        return database.JoinAsync(order.How, order.Epoch, source);
+    }
+
+    // A file that outlives its removal only makes the server catch up again.
+    private void ForgetRestore()
+    {
+        File.Delete(RestoredPath);
+        _isRestored = false;
+    }
+}

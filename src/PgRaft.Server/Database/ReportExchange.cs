@@ -1,0 +1,84 @@
+// How a member's report gets to a leader on another node, and its answer back: as JSON, passed on
+// like a client's request.
+// Threading: any. Failure: PgraftException; without a leader there is no answer.
+using System.Buffers.Binary;
+using System.Text.Json;
+
+using PgRaft.Consensus;
+using PgRaft.Core;
+using PgRaft.Core.Failover;
+using PgRaft.Server.Protocol;
+
+namespace PgRaft.Server.Database;
+
+internal static class ReportExchange
+{
+    private const int TimeoutMs = 1000;
+
+    public static async ValueTask<DatabaseAnswer> SendAsync(
+        IRaftNode node, DatabaseReport report, CancellationToken token)
+    {
+        byte[] text = JsonSerializer.SerializeToUtf8Bytes(
+            report, DatabaseJson.Default.DatabaseReport);
+        byte[] values = new byte[5 + text.Length];
+        values[0] = (byte)ValueTag.Text;
+        BinaryPrimitives.WriteInt32LittleEndian(values.AsSpan(1), text.Length);
+        text.CopyTo(values, 5);
+        var header = new RequestHeader(RequestCode.DatabaseReport, 0, 0, TimeoutMs, 1);
+        var bytes = await node
+            .ForwardToLeaderAsync(ForwardedRequest.Write(default, header, values), token)
+            .ConfigureAwait(false);
+        var answer = ForwardedResponse.Read(bytes);
+        if (answer.Status != StatusCode.Ok)
+        {
+            throw answer.ToException();
+        }
+
+        try
+        {
+            return JsonSerializer.Deserialize(
+                answer.TextAt(0) ?? "{}", DatabaseJson.Default.DatabaseAnswer) ?? new();
+        }
+        catch (JsonException e)
+        {
+            throw new PgraftException(
+                StatusCode.Internal, "the leader's answer could not be read", e.Message, inner: e);
+        }
+    }
+
+    /// <summary>Reads another member's report. Its host goes into the settings of all standbys, and
+    /// into lists of hosts; its words go into views and logs.</summary>
+    public static DatabaseReport Read(ReadOnlySpan<byte> text)
+    {
+        try
+        {
+            var report = JsonSerializer.Deserialize(text, DatabaseJson.Default.DatabaseReport);
+            if (report is null || report.History is [] || report.InForce is { Standbys: null }
+                || report.Standbys?.Any(s => s is null) == true)
+            {
+                throw new JsonException("A part of it is missing.");
+            }
+
+            string host = (report.Host ?? "").Trim();
+            bool isHost = host.Length > 0 && !host.Any(c => char.IsControl(c) || c == ',');
+            return report with
+            {
+                Host = isHost ? host : "",
+                Note = isHost
+                    ? OneLine(report.Note)
+                    : "its \"pgraft.replication_address\" is not a host name or an IP address",
+                Problem = OneLine(report.Problem),
+                Waiting = OneLine(report.Waiting),
+            };
+        }
+        catch (JsonException e)
+        {
+            throw new PgraftException(
+                StatusCode.BadArgument, "the report of a database could not be read", e.Message,
+                inner: e);
+        }
+    }
+
+    private static string? OneLine(string? text) =>
+        text is null ? null : string.Concat(text.Select(c => char.IsControl(c) ? ' ' : c));
+}
