@@ -1,0 +1,372 @@
+// PostgreSQL with the shim, as far as a member can tell. It takes its time over starts, reloads and
+// promotions; a standby gets WAL late, from its primary or from the archive; a rewind goes by
+// history files alone, as pg_rewind does.
+// Threading: one thread. Failure: ViolationException where real data would be damaged.
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Core.Tests.Failover.Simulation;
+
+/// <summary>A copy of a data directory.</summary>
+internal sealed record DiskSnapshot(FakeWal Wal, bool IsStandby, RoleSettings Role);
+
+internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
+{
+    private const ulong ClusterId = 4711;
+    private const int MostRejoinTries = 5;
+
+    private readonly Clock _clock = cluster.Clock;
+    private readonly List<FakePostgres> _standbys = [];
+
+    // On disk.
+    private bool _isStandby = node.Id != 1;
+    private RoleSettings _role = new(0);
+    private MemberOrder.Restart? _rejoin;
+
+    // In memory.
+    private RoleSettings _roleInForce = new(0);
+    private IReadOnlyList<MemberToken> _tokens = [];
+    private SyncQuorum? _quorum;
+    private FakePostgres? _source;
+    private ulong _committingLsn;
+    private long _committingEpoch;
+    private ulong _startedLsn;
+    private ulong _token;
+    private int _sessions;
+    private int _life;
+
+    public FakeWal Wal { get; private set; } = FakeWal.First;
+
+    public ulong SystemId { get; set; } = ClusterId;
+
+    /// <summary>Null while it is down.</summary>
+    public ServerRole? Role { get; private set; }
+
+    public Permit Permit { get; set; }
+
+    public bool IsEnding { get; set; }
+
+    public bool IsRestored { get; set; }
+
+    public bool IsRecovered { get; set; }
+
+    public bool IsDelayed { get; set; }
+
+    public int Unarchived { get; set; }
+
+    public ulong OldestLsn { get; set; }
+
+    public long? StalledSinceMs { get; set; }
+
+    public string? Problem { get; set; }
+
+    /// <summary>It gets no WAL, whomever it follows.</summary>
+    public bool IsDeaf { get; set; }
+
+    /// <summary>How long it takes to go by a role; 0 = as chance has it.</summary>
+    public int ReloadMs { get; set; }
+
+    /// <summary>How its data was last replaced.</summary>
+    public JoinKind? Replaced { get; private set; }
+
+    public bool IsRejoining => _rejoin is not null && node.IsOn;
+
+    private int Id => node.Id;
+
+    public bool Follows(FakePostgres primary) => _source == primary;
+
+    public DiskSnapshot TakeSnapshot() => new(Wal, _isStandby, _role);
+
+    /// <summary>While it is down. The shim starts data that it knows to be old as a standby.
+    /// </summary>
+    public void PutBack(DiskSnapshot snapshot, bool isNoticed)
+    {
+        (Wal, _isStandby, _role) = snapshot;
+        (_isStandby, IsRestored) = (_isStandby || isNoticed, IsRestored || isNoticed);
+        cluster.Invariants.OnDataDestroyed();
+    }
+
+    public void Start()
+    {
+        if (_rejoin is not null)
+        {
+            Later(300, 2500, () => Rejoin(1));
+            return;
+        }
+
+        (Role, _roleInForce, _token) = (ServerRole.Starting, _role, (ulong)cluster.NextNumber());
+        Permit = _role.Epoch == 0 && node.Record is null ? Permit.NotNeeded : default;
+        node.StartWorker();
+        Later(20, _clock.Chance(10) ? 4000 : 400, () =>
+        {
+            Role = ServerRole.Standby;
+            if (!_isStandby)
+            {
+                BeginWriting();
+            }
+        });
+    }
+
+    public void Stop()
+    {
+        node.StopWorker();
+        _life++;
+        Disconnect();
+        _standbys.ToList().ForEach(s => s.Disconnect());
+        (Role, Permit, IsEnding, _quorum, _tokens) = (null, default, false, null, []);
+        (_committingLsn, _sessions) = (0, 0);
+    }
+
+    public void SetRole(RoleSettings role)
+    {
+        Invariants.Require(
+            !IsEnding || _roleInForce.Upstream == node.Id || role.Upstream == 0
+                || role.Upstream == node.Id,
+            "a server that restarts is given an upstream");
+        (_role, _quorum) = (role, role.Quorum);
+        Later(ReloadMs, ReloadMs + (_clock.Chance(3) ? 1500 : 30), () =>
+        {
+            if ((_role.Epoch, _role.Upstream) != (_roleInForce.Epoch, _roleInForce.Upstream))
+            {
+                Disconnect();
+            }
+
+            _roleInForce = _role;
+        });
+    }
+
+    public void SetTokens(IReadOnlyList<MemberToken> tokens) => _tokens = tokens;
+
+    public void EndSessions() => Later(0, 20, () => (_sessions, _committingLsn) = (0, 0));
+
+    public void Promote(int mostMs = 150) => Later(10, mostMs, () =>
+    {
+        if (Role == ServerRole.Standby)
+        {
+            Disconnect();
+            (Wal, _isStandby) = (Wal.On(Wal.Timeline + 1), false);
+            BeginWriting();
+        }
+    });
+
+    /// <summary>The worker takes some more turns, until it has handed over Raft leadership.
+    /// </summary>
+    public void Restart(MemberOrder.Restart order)
+    {
+        if (IsEnding || _role != _roleInForce)
+        {
+            return;
+        }
+
+        if (order.Next is not null)
+        {
+            cluster.Invariants.OnRejoin(node);
+            _rejoin = order;
+        }
+
+        (IsEnding, _isStandby) = (true, true);
+        Later(5, _clock.Chance(20) ? 6000 : 200, () =>
+        {
+            Stop();
+            Start();
+        });
+    }
+
+    public ServerState GetState() => new()
+    {
+        SystemId = SystemId,
+        Role = Role!.Value,
+        EndLsn = Role == ServerRole.Starting ? 0 : Wal.EndLsn,
+        ReplayedLsn = Role == ServerRole.Standby ? Wal.EndLsn : 0,
+        StartedLsn = _startedLsn,
+        OldestLsn = OldestLsn,
+        Timeline = Wal.Timeline,
+        Timelines = Wal.Timelines,
+        RoleEpoch = _roleInForce.Epoch,
+        RoleUpstream = _roleInForce.Upstream,
+        IsReceiving = _source is not null,
+        HasCheckpoint = true,
+        Committing = _committingLsn == 0 ? 0 : 1,
+        Sessions = _sessions,
+        IsEnding = IsEnding,
+        StalledMs = _clock.NowMs - StalledSinceMs ?? 0,
+        Standbys = _standbys.Count == 0 ? [] : [.. _standbys.Select(s => s.AsFollower())],
+        Permit = Permit,
+        Token = _token,
+        IsRestored = IsRestored,
+        IsRecovered = IsRecovered,
+        IsDelayed = IsDelayed,
+        Unarchived = Unarchived,
+        Problem = Problem,
+    };
+
+    /// <summary>What happens by itself, some twenty times a second.</summary>
+    public void Tick()
+    {
+        if (Unarchived > 0 && Role is not null && _clock.Chance(10))
+        {
+            Unarchived--;
+        }
+
+        if (Role == ServerRole.Standby)
+        {
+            Receive();
+        }
+        else if (Role == ServerRole.Primary && StalledSinceMs is null)
+        {
+            Commit();
+        }
+    }
+
+    private FollowingServer AsFollower() => new(node.Id, Wal.EndLsn, true);
+
+    // Unless the server is down by then.
+    private void Later(int leastMs, int mostMs, Action action)
+    {
+        int life = _life;
+        node.After(_clock.Between(leastMs, mostMs), () =>
+        {
+            if (life == _life)
+            {
+                action();
+            }
+        });
+    }
+
+    private void BeginWriting()
+    {
+        (Role, _startedLsn) = (ServerRole.Primary, Wal.EndLsn);
+        Wal = Wal.ContinuedBy(cluster.NextNumber());
+    }
+
+    // The two checks of the commit gate. Checkpoints and rollbacks write WAL without a permit.
+    private void Commit()
+    {
+        if (_committingLsn != 0 && Permit.IsClosed)
+        {
+            _committingLsn = 0;
+        }
+        else if (_committingLsn != 0 && Permit.EndMs > _clock.NowMs && IsConfirmed(_committingLsn))
+        {
+            if (Permit.Epoch == _committingEpoch)
+            {
+                cluster.Invariants.OnAcknowledged(Wal.UpTo(_committingLsn));
+                cluster.Archive = _clock.Chance(10) ? Wal : cluster.Archive;
+            }
+
+            _committingLsn = 0;
+        }
+
+        bool commits = _committingLsn == 0 && !Permit.IsOpen && Permit.Allows(_clock.NowMs);
+        if (commits || _clock.Chance(5))
+        {
+            Wal = Wal with { EndLsn = Wal.EndLsn + 1 };
+        }
+
+        if (commits)
+        {
+            (_committingLsn, _committingEpoch, _sessions) = (Wal.EndLsn, Permit.Epoch, 1);
+        }
+    }
+
+    private bool IsConfirmed(ulong lsn)
+    {
+        int missing = _quorum?.Needed ?? 0;
+        foreach (var standby in _standbys)
+        {
+            bool counts = _quorum?.Standbys.Contains(standby.Id) == true;
+            missing -= counts && standby.Wal.EndLsn >= lsn ? 1 : 0;
+        }
+
+        return missing <= 0;
+    }
+
+    private void Receive()
+    {
+        if (IsDeaf)
+        {
+            Disconnect();
+        }
+        else if (_source is not null && !SimulatedCluster.CanReach(node, cluster[_source.Id]))
+        {
+            if (_clock.Chance(2))
+            {
+                Disconnect();
+            }
+        }
+        else if (_source is not null)
+        {
+            Wal = _clock.Chance(60) ? _source.Wal : Wal;
+        }
+        else if (!TryConnect() && _clock.Chance(2) && cluster.Archive is var archived
+            && archived.Timeline == Wal.Timeline && archived.Contains(Wal))
+        {
+            // Perhaps of a former primary, and beyond the next timeline's fork.
+            Wal = archived;
+        }
+    }
+
+    private bool TryConnect()
+    {
+        if (_roleInForce.Connection is null || !_clock.Chance(50))
+        {
+            return false;
+        }
+
+        var primary = cluster[_roleInForce.Upstream].Server;
+        bool isAdmitted = primary.Role == ServerRole.Primary
+            && SimulatedCluster.CanReach(node, cluster[primary.Id])
+            && (primary.Permit.IsOpen || primary.Permit.Epoch == _roleInForce.Epoch)
+            && (primary._tokens.Count == 0 || primary._tokens.Contains(new(Id, _token)))
+            && Wal.EndLsn >= primary.OldestLsn;
+
+        // The shim's check of a stream only knows the fork of a later timeline.
+        if (!isAdmitted || (primary.Wal.Timeline != Wal.Timeline
+            && Wal.ForkWith(primary.Wal) < Wal.EndLsn))
+        {
+            return false;
+        }
+
+        Invariants.Require(_roleInForce.Epoch >= node.PromisedEpoch, "a stream breaks a promise");
+        Invariants.Require(primary.Wal.Contains(Wal), "a standby mixes two histories");
+        (_source, Wal) = (primary, primary.Wal.UpTo(Wal.EndLsn));
+        primary._standbys.Add(this);
+        return true;
+    }
+
+    private void Disconnect()
+    {
+        _source?._standbys.Remove(this);
+        _source = null;
+    }
+
+    private void Rejoin(int tries)
+    {
+        var order = _rejoin!;
+        var source = cluster.Nodes.FirstOrDefault(n => n != node
+            && SimulatedCluster.CanReach(node, n)
+            && n.Server.Role == ServerRole.Primary && n.Server._role.Upstream == n.Id
+            && n.Server._role.Epoch >= order.Epoch)?.Server;
+        if (source is null && tries < MostRejoinTries)
+        {
+            Later(1000, 1000, () => Rejoin(tries + 1));
+            return;
+        }
+
+        // The shim checks that the source has the timeline that the member was told of.
+        if (source is not null && source.Wal.Timelines.Contains(order.Next!.History[^1] with
+        {
+            Origin = 0,
+        }))
+        {
+            Invariants.Require(
+                order.How == JoinKind.Clone
+                    || source.Wal.Contains(Wal.UpTo(Wal.ForkWith(source.Wal))),
+                "a rewind leaves diverged data");
+            (Wal, Replaced) = (source.Wal, order.How);
+            node.Save(order.Next);
+        }
+
+        _rejoin = null;
+        Start();
+    }
+}

@@ -1,0 +1,222 @@
+// Raft as the failover sees it: one order of states, leaders that need a majority to commit or to
+// confirm themselves, followers that apply late, and former leaders that do not know it yet. Each
+// leader runs the real LeaderState, as DatabaseLeader does.
+// Threading: one thread. Failure: ViolationException for a state that cannot be stored.
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Core.Tests.Failover.Simulation;
+
+/// <summary>A node in the term that it won.</summary>
+internal sealed class FakeLeader(Node node)
+{
+    public Node Node => node;
+
+    public MemberState Worker { get; } = node.Member!;
+
+    /// <summary>Null until the first member has reported.</summary>
+    public LeaderState? Machine { get; set; }
+
+    public bool IsProposing { get; set; }
+
+    public bool BelievesItLeads => node.Member == Worker && node.Leader == this;
+}
+
+internal sealed class FakeRaft(SimulatedCluster cluster)
+{
+    private const int AskLimitMs = 1000;
+
+    private readonly Clock _clock = cluster.Clock;
+    private readonly List<FailoverState?> _log = [null];
+    private long _electionAtMs;
+    private Node? _unwilling;
+
+    public FailoverState? State => _log[^1];
+
+    public FakeLeader? Leader { get; private set; }
+
+    /// <summary>Whom the next election prefers.</summary>
+    public Node? Favourite { get; set; }
+
+    /// <summary>Epochs that have had a primary, after the first.</summary>
+    public int Failovers { get; private set; }
+
+    public FailoverState? OldState() => _log[Math.Max(0, _log.Count - _clock.Between(1, 6))];
+
+    /// <summary>There is no leader for at least so long.</summary>
+    public void Depose(int forMs)
+    {
+        if (Leader?.BelievesItLeads == true)
+        {
+            Leader.Node.Leader = null;
+        }
+
+        (Leader, _electionAtMs) = (null, _clock.NowMs + forMs);
+    }
+
+    public void Tick()
+    {
+        if (Leader is not null && Leader.BelievesItLeads && HasMajority(Leader.Node))
+        {
+            _electionAtMs = 0;
+            Replicate(Leader);
+            Decide(Leader);
+        }
+        else if (_electionAtMs == 0)
+        {
+            _electionAtMs = _clock.NowMs + _clock.Between(100, 1500);
+        }
+        else if (_clock.NowMs >= _electionAtMs)
+        {
+            Elect();
+        }
+    }
+
+    /// <summary>Calls back on the asking machine, with null if there is no answer.</summary>
+    public void Ask(Node node, DatabaseReport report, Action<DatabaseAnswer?, Node?> done)
+    {
+        var leader = node.Leader;
+        if (leader is null || !SimulatedCluster.CanReach(node, leader.Node))
+        {
+            node.After(leader is null ? 0 : AskLimitMs, () => done(null, null));
+            return;
+        }
+
+        int thereMs = cluster.Delay();
+        int backMs = cluster.Delay();
+        _clock.After(thereMs, () =>
+        {
+            bool isAnswered = leader.BelievesItLeads && !leader.Node.IsFrozen
+                && (report.Role != ServerRole.Primary || IsConfirmed(leader));
+            var answer = isAnswered
+                ? MachineOf(leader).OnReport(report, ViewOf(leader), _clock.NowMs)
+                : null;
+            node.After(backMs, () => done(answer, leader.Node));
+        });
+    }
+
+    /// <summary>As an operator's request does; false if there is no leader, or it refuses.
+    /// </summary>
+    public bool Order(Func<OperatorOrders, LeaderOrder> order)
+    {
+        if (Leader is not { Machine: { } machine } || !IsConfirmed(Leader) || State is null)
+        {
+            return false;
+        }
+
+        try
+        {
+            Commit(order(new OperatorOrders(machine, State, cluster.Ids, _clock.NowMs)));
+            return true;
+        }
+        catch (PgraftException)
+        {
+            return false;
+        }
+    }
+
+    private bool IsConfirmed(FakeLeader leader) =>
+        leader == Leader && leader.BelievesItLeads && HasMajority(leader.Node);
+
+    private bool HasMajority(Node node)
+    {
+        int votes = 0;
+        foreach (var other in cluster.Nodes)
+        {
+            votes += other.Member is not null && SimulatedCluster.CanReach(node, other) ? 1 : 0;
+        }
+
+        return node.Member is not null && votes * 2 > cluster.Nodes.Count;
+    }
+
+    private void Elect()
+    {
+        var able = cluster.Nodes.Where(n => n != _unwilling && HasMajority(n)).ToArray();
+        _unwilling = null;
+        if (able.Length > 0)
+        {
+            var node = Favourite is not null && able.Contains(Favourite)
+                ? Favourite
+                : _clock.OneOf(able);
+            (Leader, Favourite) = (new FakeLeader(node), null);
+            cluster.Trace($"node {node.Id} leads");
+            Replicate(Leader, percent: 100);
+        }
+    }
+
+    private void Replicate(FakeLeader leader, int percent = 70)
+    {
+        foreach (var node in cluster.Nodes)
+        {
+            if ((node.Leader != leader || !ReferenceEquals(node.State, State))
+                && node.Member is not null && SimulatedCluster.CanReach(leader.Node, node)
+                && (node == leader.Node || _clock.Chance(percent)))
+            {
+                // A new worker may hear of the leader before it has applied the log.
+                node.State = node.Leader is null && node != leader.Node && _clock.Chance(30)
+                    ? node.State
+                    : State;
+                node.Leader = leader;
+                node.Wake();
+            }
+        }
+    }
+
+    private LeaderState MachineOf(FakeLeader leader) => leader.Machine ??=
+        new LeaderState(leader.Node.Id, leader.Node.Contact, leader.Node.State, _clock.NowMs);
+
+    private ClusterView ViewOf(FakeLeader leader) =>
+        new(leader.Node.State, cluster.Ids, DataVersions.Newest, _clock.NowMs);
+
+    private void Decide(FakeLeader leader)
+    {
+        if (leader.Machine is null || leader.IsProposing)
+        {
+            return;
+        }
+
+        var order = leader.Machine.Step(ViewOf(leader), _clock.NowMs);
+        if (order.MustYield)
+        {
+            _unwilling = leader.Node;
+            Depose(1);
+        }
+        else if (order.Proposal is not null)
+        {
+            leader.IsProposing = true;
+            _clock.After(cluster.Delay(), () =>
+            {
+                leader.IsProposing = false;
+                if (IsConfirmed(leader))
+                {
+                    Commit(order);
+                }
+            });
+        }
+    }
+
+    private void Commit(LeaderOrder order)
+    {
+        if (order.Proposal?.Revision != (State?.Revision ?? 0) + 1)
+        {
+            return;
+        }
+
+        Invariants.Require(
+            FailoverStateFormat.TryDecode(FailoverStateFormat.Encode(order.Proposal), out var next),
+            "a state cannot be stored");
+        Failovers += State?.Phase == EpochPhase.Promoting && next!.Phase == EpochPhase.Running
+            ? 1
+            : 0;
+        _log.Add(next);
+        if (cluster.IsTracing)
+        {
+            var quorums = next!.Quorums.Select(
+                q => $"{q.Primary}+{q.Needed}({string.Join(',', q.Standbys)})");
+            cluster.Trace(
+                $"epoch {next.Epoch} {next.Phase}, primary {next.Primary}, successor "
+                + $"{next.Successor}, {string.Join(' ', quorums)}: {order.Reason}");
+        }
+
+        Replicate(Leader!);
+    }
+}

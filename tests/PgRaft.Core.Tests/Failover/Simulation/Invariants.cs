@@ -1,0 +1,84 @@
+// What must hold in every simulated run: the promises of docs/high-availability.md, judged by what
+// really is on the fake disks.
+// Threading: one thread. Failure: ViolationException.
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Core.Tests.Failover.Simulation;
+
+internal sealed class ViolationException(string message) : Exception(message);
+
+internal sealed class Invariants(SimulatedCluster cluster)
+{
+    // Each acknowledged commit was checked against the one before, so the last stands for all.
+    private FakeWal? _acknowledged;
+
+    public long Commits { get; private set; }
+
+    /// <summary>How many standbys strict mode has promised the clients.</summary>
+    public int PromisedCopies { get; set; }
+
+    public static void Require(bool holds, string what)
+    {
+        if (!holds)
+        {
+            throw new ViolationException(what);
+        }
+    }
+
+    /// <summary>Sessions read and commit under a permit, so this also excludes stale reads.
+    /// </summary>
+    public void OnPermit(Node node)
+    {
+        var server = node.Server;
+        foreach (var other in cluster.Nodes)
+        {
+            Require(
+                other == node || other.Server.Permit.IsOpen
+                    || other.Server.Permit.EndMs <= cluster.Clock.NowMs,
+                "two servers have a permit at once");
+        }
+
+        Require(server.Permit.Epoch >= node.PromisedEpoch, "a permit breaks a promise");
+        Require(
+            cluster.State!.Mode == SyncMode.Async || _acknowledged is not { } last
+                || server.Wal.Contains(last),
+            "a primary lacks an acknowledged commit");
+    }
+
+    public void OnAcknowledged(in FakeWal wal)
+    {
+        int copies = 0;
+        foreach (var node in cluster.Nodes)
+        {
+            copies += node.Server.Wal.Contains(wal) ? 1 : 0;
+        }
+
+        Require(copies > PromisedCopies, "too few standbys have an acknowledged commit");
+        _acknowledged = wal;
+        Commits++;
+    }
+
+    /// <summary>An operator has destroyed data. What no server has any more is not asked for.
+    /// </summary>
+    public void OnDataDestroyed()
+    {
+        if (_acknowledged is { } last && !cluster.Nodes.Any(n => n.Server.Wal.Contains(last)))
+        {
+            _acknowledged = null;
+        }
+    }
+
+    public void OnLossAccepted() => _acknowledged = null;
+
+    public static void OnRecord(Node node, MemberRecord record) =>
+        Require(record.Epoch >= node.PromisedEpoch, "a member forgets its promise");
+
+    /// <summary>Before a server stops to be rewound or copied.</summary>
+    public void OnRejoin(Node node)
+    {
+        int away = cluster.Nodes.Count(n => n == node || n.Server.IsRejoining);
+        Require(away * 2 < cluster.Nodes.Count, "rewinds and copies take the majority away");
+        Require(!node.Server.IsDelayed, "a delayed standby is replaced");
+        Require(node.Server.Unarchived == 0, "WAL that was not archived is replaced");
+    }
+}

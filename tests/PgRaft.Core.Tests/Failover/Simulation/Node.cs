@@ -1,0 +1,254 @@
+// One machine: a fake PostgreSQL, and a worker that runs the real MemberState as DatabaseMember
+// does. Every order and every message may take time, and the worker may end between any two.
+// Threading: one thread. Failure: ViolationException.
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Core.Tests.Failover.Simulation;
+
+internal sealed class Node
+{
+    private const int MostOrders = 50;
+
+    private readonly SimulatedCluster _cluster;
+    private readonly Clock _clock;
+    private readonly List<Action> _deferred = [];
+    private int _pause;
+    private bool _isPausing;
+    private bool _isWoken;
+
+    public Node(SimulatedCluster cluster, int id)
+    {
+        (_cluster, _clock, Id) = (cluster, cluster.Clock, id);
+        Server = new FakePostgres(cluster, this);
+    }
+
+    public int Id { get; }
+
+    public FakePostgres Server { get; }
+
+    public int Priority { get; set; } = 1;
+
+    public MemberRecord? Record { get; private set; }
+
+    /// <summary>The newest epoch in which it has told a leader that it left the ones before.
+    /// </summary>
+    public long PromisedEpoch { get; private set; }
+
+    /// <summary>Null while no worker runs.</summary>
+    public MemberState? Member { get; private set; }
+
+    public PrimaryContact Contact { get; private set; } = new();
+
+    /// <summary>As far as its worker has applied the log.</summary>
+    public FailoverState? State { get; set; }
+
+    /// <summary>Whom it takes for the leader, perhaps wrongly.</summary>
+    public FakeLeader? Leader { get; set; }
+
+    public bool IsOn { get; private set; }
+
+    public bool IsFrozen { get; private set; }
+
+    /// <summary>Only machines on the same side reach each other.</summary>
+    public int Side { get; set; }
+
+    public void Start()
+    {
+        if (!IsOn)
+        {
+            IsOn = true;
+            Server.Start();
+        }
+    }
+
+    public void Kill()
+    {
+        IsOn = false;
+        Server.Stop();
+        Thaw();
+    }
+
+    /// <summary>As pg_ctl stop.</summary>
+    public void Stop()
+    {
+        const int LimitMs = 2000;
+        Server.IsEnding = true;
+        Wake();
+        _clock.Run(LimitMs, () => Member?.IsAwaited(State) != true);
+        Kill();
+    }
+
+    public void Freeze() => IsFrozen = true;
+
+    public void Thaw()
+    {
+        IsFrozen = false;
+        _deferred.ForEach(action => After(0, action));
+        _deferred.Clear();
+    }
+
+    /// <summary>A new worker begins with a snapshot of the replicated state, which may be old.
+    /// </summary>
+    public void StartWorker()
+    {
+        if (Member is null && Server.Role is not null)
+        {
+            var member = Member = new MemberState(Id);
+            (Contact, State) = (new PrimaryContact(), _cluster.Raft.OldState());
+            Later(member, _clock.Between(10, 200), () => Step(member, State, 0));
+        }
+    }
+
+    public void StopWorker() => (Member, Leader, _isPausing) = (null, null, false);
+
+    public void Save(MemberRecord record)
+    {
+        Invariants.OnRecord(this, record);
+        Record = record;
+    }
+
+    /// <summary>On this machine: not while it is frozen.</summary>
+    public void After(long delayMs, Action action) => _clock.After(delayMs, () =>
+    {
+        if (IsFrozen)
+        {
+            _deferred.Add(action);
+        }
+        else
+        {
+            action();
+        }
+    });
+
+    public void Wake()
+    {
+        _isWoken = true;
+        if (_isPausing)
+        {
+            Pause(Member!, 0);
+        }
+    }
+
+    private static string? Describe(MemberOrder order) => order switch
+    {
+        MemberOrder.Save(var r) =>
+            $"epoch {r.Epoch}, report {r.ReportedEpoch}:{r.ReportedLsn}, restart {r.RestartedLsn}",
+        MemberOrder.SetRole(var role) => $"role {role.Epoch}:{role.Upstream}",
+        MemberOrder.Restart restart => $"restart ({restart.How})",
+        MemberOrder.SetPermit or MemberOrder.SetTokens or MemberOrder.RemoveAbandoned => null,
+        _ => order.GetType().Name,
+    };
+
+    private void Later(MemberState member, long delayMs, Action action) => After(delayMs, () =>
+    {
+        if (Member == member)
+        {
+            action();
+        }
+    });
+
+    private void Pause(MemberState member, int pauseMs)
+    {
+        int pause = ++_pause;
+        _isPausing = true;
+        Later(member, _isWoken ? 0 : Math.Max(pauseMs, _cluster.LeastPauseMs), () =>
+        {
+            if (pause == _pause)
+            {
+                (_isPausing, _isWoken) = (false, false);
+                Step(member, State, 0);
+            }
+        });
+    }
+
+    private void Step(MemberState member, FailoverState? state, int orders)
+    {
+        Invariants.Require(orders < MostOrders, "a turn does not end");
+        var settings = new MemberSettings(Priority, "host", Id, "");
+        var order = member.Step(
+            new MemberInput(state, Server.GetState(), Record, _cluster.Ids, settings),
+            _clock.NowMs);
+        if (order is MemberOrder.Ask(var report))
+        {
+            Ask(member, report);
+            return;
+        }
+
+        Later(member, _cluster.Delay(), () =>
+        {
+            Execute(order);
+            Step(member, state, orders + 1);
+        });
+    }
+
+    private void Ask(MemberState member, DatabaseReport report)
+    {
+        PromisedEpoch = Math.Max(PromisedEpoch, report.ReportedEpoch);
+        _cluster.Raft.Ask(this, report, (answer, leader) =>
+        {
+            if (Member != member)
+            {
+                return;
+            }
+
+            if (answer is not null)
+            {
+                if (leader != this)
+                {
+                    Contact.OnAnswer(answer, leader!.Id, State, _clock.NowMs);
+                }
+
+                foreach (var order in member.OnAnswer(answer, State))
+                {
+                    Execute(order);
+                }
+            }
+
+            Pause(member, answer is null ? MemberState.UsualPauseMs : member.PauseMs);
+        });
+    }
+
+    private void Execute(MemberOrder order)
+    {
+        if (_cluster.IsTracing && Describe(order) is { } text)
+        {
+            _cluster.Trace($"node {Id} ({Member!.Phase}, WAL {Server.Wal}): {text}");
+        }
+
+        switch (order)
+        {
+            case MemberOrder.Save(var record):
+                Save(record);
+                break;
+            case MemberOrder.SetPermit(var permit, _):
+                Server.Permit = permit;
+                if (permit.EndMs > _clock.NowMs)
+                {
+                    _cluster.Invariants.OnPermit(this);
+                }
+
+                break;
+            case MemberOrder.SetRole(var role):
+                Server.SetRole(role);
+                break;
+            case MemberOrder.SetTokens(var tokens):
+                Server.SetTokens(tokens);
+                break;
+            case MemberOrder.Promote:
+                Server.Promote(_clock.Chance(3) ? 5000 : 150);
+                break;
+            case MemberOrder.EndSessions:
+                Server.EndSessions();
+                break;
+            case MemberOrder.ForgetRestore:
+                Server.IsRestored = false;
+                break;
+            case MemberOrder.Restart restart:
+                Server.Restart(restart);
+                break;
+            default:
+                // The fake has no files of abandoned timelines.
+                break;
+        }
+    }
+}

@@ -1,0 +1,154 @@
+// A server that starts may have any data.
+using PgRaft.Core.Failover;
+
+using Xunit;
+
+namespace PgRaft.Core.Tests.Failover.Simulation;
+
+public sealed class RestartScenarios
+{
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(0, false)]
+    [InlineData(1, true)]
+    public void A_primary_that_restarts_at_once_is_appointed_again(int priority, bool isPaused)
+    {
+        var cluster = new SimulatedCluster(seed: 1);
+        cluster.MakeLeader(cluster[2]);
+        (cluster[1].Priority, cluster[2].Priority) = (priority, 5);
+        cluster.Pause(isPaused ? 600_000 : 0);
+
+        cluster[1].Kill();
+        cluster[1].Start();
+        cluster.Settle();
+
+        Assert.Equal((1, 2), (cluster.State!.Primary, cluster.State.Epoch));
+        Assert.Equal(1, cluster[1].Server.Wal.Timeline);
+    }
+
+    [Theory]
+    [InlineData(SyncMode.Async)]
+    [InlineData(SyncMode.Sync)]
+    [InlineData(SyncMode.Strict)]
+    public void A_primary_from_a_snapshot_is_replaced_and_copied(SyncMode mode)
+    {
+        var cluster = new SimulatedCluster(seed: 2, mode: mode);
+        var snapshot = cluster[1].Server.TakeSnapshot();
+        cluster.Run(5000);
+
+        cluster.KillAll();
+        cluster[1].Server.PutBack(snapshot, isNoticed: false);
+        cluster.StartAll();
+        cluster.Settle();
+
+        Assert.NotEqual(1, cluster.State!.Primary);
+        Assert.NotEqual(JoinKind.Rewind, cluster[1].Server.Replaced);
+    }
+
+    [Fact]
+    public void One_that_has_written_on_its_snapshot_is_never_rewound()
+    {
+        var cluster = new SimulatedCluster(seed: 3);
+        var snapshot = cluster[1].Server.TakeSnapshot();
+        cluster.Run(2000);
+        cluster.KillAll();
+        cluster[1].Server.PutBack(snapshot, isNoticed: false);
+
+        cluster[1].Start();
+        cluster.Until(
+            "it has more WAL than the standbys",
+            () => cluster[1].Server.Wal.EndLsn > cluster[2].Server.Wal.EndLsn + 2);
+        cluster[1].Kill();
+        cluster.StartAll();
+        cluster.Settle();
+
+        Assert.NotEqual(1, cluster.State!.Primary);
+        Assert.Equal(JoinKind.Clone, cluster[1].Server.Replaced);
+    }
+
+    [Fact]
+    public void It_does_not_stand_for_a_standby_that_is_down()
+    {
+        var cluster = new SimulatedCluster(seed: 4);
+        var snapshot = cluster[1].Server.TakeSnapshot();
+        cluster.Run(2000);
+        cluster[2].Side = 1;
+        cluster.Run(500);
+        cluster.KillAll();
+        cluster[2].Side = 0;
+        cluster[1].Server.PutBack(snapshot, isNoticed: false);
+
+        cluster[1].Start();
+        cluster[2].Start();
+
+        Assert.False(cluster.WritesWithin(60_000));
+        Assert.Contains("all acknowledged commits", cluster.Row(1).Note, StringComparison.Ordinal);
+
+        cluster[3].Start();
+        cluster.Settle();
+
+        Assert.Equal(3, cluster.State!.Primary);
+    }
+
+    [Fact]
+    public void It_waits_for_a_standby_that_is_slow_to_report()
+    {
+        var cluster = new SimulatedCluster(seed: 5, mode: SyncMode.Async);
+        var snapshot = cluster[1].Server.TakeSnapshot();
+        cluster.Run(2000);
+        cluster.MakeLeader(cluster[2]);
+        cluster[3].Kill();
+        cluster[2].Server.ReloadMs = 5000;
+
+        cluster[1].Kill();
+        cluster[1].Server.PutBack(snapshot, isNoticed: false);
+        cluster[1].Start();
+        cluster.UntilItWrites();
+
+        Assert.Equal(2, cluster.State!.Primary);
+    }
+
+    [Fact]
+    public void A_primary_with_another_database_gets_no_permit_and_is_left_alone()
+    {
+        var cluster = new SimulatedCluster(seed: 6);
+
+        cluster[1].Kill();
+        cluster[1].Server.SystemId++;
+        cluster[1].Start();
+        cluster.Until("it is replaced", () => cluster.State!.Primary != 1);
+        cluster.UntilItWrites();
+
+        Assert.Equal(MemberPhase.LeftAlone, cluster[1].Member!.Phase);
+        Assert.Equal(("fenced", null), (cluster.Row(1).Role, cluster[1].Server.Replaced));
+        Assert.True(cluster[1].Server.Permit.IsClosed);
+    }
+
+    [Fact]
+    public void A_member_with_another_database_commits_nothing()
+    {
+        var cluster = new SimulatedCluster(seed: 7);
+
+        cluster[3].Server.SystemId++;
+        cluster[3].Server.Permit = Permit.NotNeeded;
+        cluster.Run(1000);
+
+        Assert.True(cluster[3].Server.Permit.IsClosed);
+    }
+
+    [Fact]
+    public void A_server_that_restarts_after_its_report_reports_in_another_epoch()
+    {
+        var cluster = new SimulatedCluster(seed: 8);
+        cluster.MakeLeader(cluster[3]);
+        cluster[3].Server.ReloadMs = 4000;
+        cluster[1].Kill();
+        cluster.Until("node 2 has reported", () => cluster[2].PromisedEpoch == 2);
+
+        cluster[2].Kill();
+        cluster[2].Start();
+        cluster.Settle();
+
+        Assert.Equal(3, cluster.State!.Epoch);
+    }
+}

@@ -1,0 +1,188 @@
+// A managed cluster in virtual time: the real state machines of leader and members, over a fake
+// Raft and fake servers. Tests drive it like a script; the invariants are checked all the while.
+// Threading: one thread. Failure: ViolationException, also for what does not happen in time.
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Core.Tests.Failover.Simulation;
+
+internal sealed class SimulatedCluster
+{
+    private const int LimitMs = 120_000;
+
+    private readonly Node[] _nodes;
+    private readonly List<string>? _trace;
+    private int _number;
+
+    /// <summary>Returns when all follow node 1, with these rules.</summary>
+    public SimulatedCluster(
+        int seed, int size = 3, SyncMode mode = SyncMode.Sync, int standbys = 1,
+        int failoverAfterMs = 3000, List<string>? trace = null)
+    {
+        (Clock, _trace) = (new Clock(seed), trace);
+        (Raft, Invariants) = (new FakeRaft(this), new Invariants(this));
+        Ids = [.. Enumerable.Range(1, size)];
+        _nodes = [.. Ids.Select(id => new Node(this, id))];
+        StartAll();
+        Tick();
+        Settle();
+
+        // Longer permits than the new rules allow have to end first.
+        Raft.Leader!.Machine!.Permits.LimitMs =
+            Math.Min(Permits.LongestMs, failoverAfterMs * 3 / 4);
+        Run(Permits.LongestMs);
+        Configure(mode, standbys, failoverAfterMs);
+        Settle();
+    }
+
+    public Clock Clock { get; }
+
+    public FakeRaft Raft { get; }
+
+    public Invariants Invariants { get; }
+
+    public int[] Ids { get; }
+
+    public IReadOnlyList<Node> Nodes => _nodes;
+
+    public FailoverState? State => Raft.State;
+
+    public Node Primary => this[State!.Primary];
+
+    public FakeWal Archive { get; set; } = FakeWal.First;
+
+    /// <summary>How many of a hundred orders and messages take up to a second.</summary>
+    public int SlowPercent { get; set; }
+
+    /// <summary>Turns that are due at once come so late at least: most of them find nothing.
+    /// </summary>
+    public int LeastPauseMs { get; set; } = MemberState.BusyPauseMs;
+
+    public bool IsTracing => _trace is not null;
+
+    public Node this[int id] => _nodes[id - 1];
+
+    public int NextNumber() => ++_number;
+
+    public int Delay() => SlowPercent > 0 && Clock.Chance(SlowPercent)
+        ? Clock.Between(0, 900)
+        : Clock.Between(0, 3);
+
+    public static bool CanReach(Node from, Node to) => from.Side == to.Side && from.IsOn && to.IsOn
+        && !from.IsFrozen && !to.IsFrozen;
+
+    public void Trace(string line) => _trace?.Add($"{Clock.NowMs}: {line}");
+
+    public void Run(int durationMs) => Clock.Run(durationMs);
+
+    public void Until(string what, Func<bool> holds)
+    {
+        if (!Clock.Run(LimitMs, holds))
+        {
+            var members = _nodes.Select(n => $"node {n.Id}: {n.Member?.Phase} {n.Member?.Reason}");
+            throw new ViolationException(
+                $"never: {what}; leader: {Raft.Leader?.Machine?.Waiting}; "
+                + string.Join("; ", members));
+        }
+    }
+
+    public void UntilItWrites()
+    {
+        long commits = Invariants.Commits;
+        Until("a commit is acknowledged", () => Invariants.Commits > commits);
+    }
+
+    public bool WritesWithin(int durationMs)
+    {
+        long commits = Invariants.Commits;
+        return Clock.Run(durationMs, () => Invariants.Commits > commits);
+    }
+
+    /// <summary>Until all machines that are on follow one primary, which could be replaced.
+    /// </summary>
+    public void Settle()
+    {
+        Until("all follow one primary", IsSettled);
+        UntilItWrites();
+    }
+
+    public void Order(Func<OperatorOrders, LeaderOrder> order) =>
+        Until("the order is taken", () => Raft.Order(order));
+
+    /// <summary>As pgraft_configure_failover: clients count on it from its return.</summary>
+    public void Configure(SyncMode mode, int standbys, int? failoverAfterMs = null)
+    {
+        Invariants.PromisedCopies = 0;
+        Order(o => o.Configure(mode, standbys, failoverAfterMs, null));
+        bool isInForce = false;
+        Until("the mode is in force", () => Raft.Order(o =>
+        {
+            isInForce = o.IsModeInForce;
+            return default;
+        }) && isInForce);
+        Invariants.PromisedCopies = mode == SyncMode.Strict ? standbys : 0;
+    }
+
+    public void Pause(int durationMs) => Order(_ =>
+        LeaderOrder.Propose(State, State! with { PausedUntilMs = Clock.NowMs + durationMs }, null));
+
+    public void KillAll() => Array.ForEach(_nodes, n => n.Kill());
+
+    public void StartAll() => Array.ForEach(_nodes, n => n.Start());
+
+    /// <summary>As pgraft_failover(true).</summary>
+    public void FailOverWithLoss()
+    {
+        Order(o => o.FailOver(acceptsLoss: true));
+        Raft.Leader!.Machine!.OnForcedFailover(State!, acceptsLoss: true, Clock.NowMs);
+        Invariants.OnLossAccepted();
+    }
+
+    public void MakeLeader(Node node)
+    {
+        Raft.Favourite = node;
+        Raft.Depose(1);
+        Until("it leads", () => Raft.Leader?.Machine is not null);
+        Run(MemberState.UsualPauseMs * 2);
+    }
+
+    /// <summary>As pgraft.cluster shows it.</summary>
+    public DatabaseRow Row(int id) => MemberRows.Of(Raft.Leader!.Machine!, State!, id, Clock.NowMs);
+
+    private bool IsSettled()
+    {
+        if (State is not { Phase: EpochPhase.Running, Successor: 0, Quorums: [var quorum] }
+            || !Primary.Server.Permit.Allows(Clock.NowMs) || Raft.Leader?.Machine is null)
+        {
+            return false;
+        }
+
+        int standbys = 0;
+        foreach (var node in _nodes)
+        {
+            if (node != Primary && node.IsOn)
+            {
+                standbys += node.Priority > 0 ? 1 : 0;
+                if (!node.Server.Follows(Primary.Server) || node.Server.IsRestored)
+                {
+                    return false;
+                }
+            }
+        }
+
+        return State.Mode == SyncMode.Async || quorum.Standbys.Count >= standbys;
+    }
+
+    private void Tick()
+    {
+        foreach (var node in _nodes)
+        {
+            if (!node.IsFrozen)
+            {
+                node.Server.Tick();
+            }
+        }
+
+        Raft.Tick();
+        Clock.After(Clock.Between(20, 80), Tick);
+    }
+}
