@@ -80,7 +80,9 @@ internal sealed record Hello(
             DataDir = ReadId(ref reader),
             ExpectedDataDirId = ReadId(ref reader),
             IsInvitation = !reader.Rest.IsEmpty && reader.Byte() != 0,
-            Challenge = reader.Rest.IsEmpty ? default : reader.Bytes(),
+            Challenge = !reader.Rest.IsEmpty && reader.Bytes() is { Length: > 0 } challenge
+                ? challenge
+                : ReadOnlyMemory<byte>.Empty,
         };
     }
 

@@ -259,7 +259,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
         if (foreign is null)
         {
             mine.Write(answer);
-            Security.Key?.Heard(peer.NodeId, proof);
+            Security.Key?.HeardFromCaller(peer.NodeId, proof);
         }
 
         Note(peer.NodeId, from, foreign, reason);

@@ -94,9 +94,11 @@ public sealed class MemberKeyTests : IAsyncDisposable
         }
 
         await _cluster.PutAsync("k", "v");
-        var first = _cluster[1];
+
+        // The leader has its connections already, and would not ask for the proof again.
+        var first = await _cluster.LeaderAsync();
         Assert.Empty(first.Node.GetFacts().OpenPort!.Awaited);
-        await using var before = first.CallAs(2);
+        await using var before = first.CallAs((first.Address.NodeId % 3) + 1);
         await AskAsync(before);
 
         // One after the other: those that require it work with those that do not.

@@ -88,6 +88,16 @@ internal sealed partial class MemberKey
     private bool IsWanted => Mode == KeyMode.On
         || (Mode == KeyMode.Auto && _isNewCluster && _runtime().ManagesDatabase);
 
+    /// <summary>A caller has said hello. Any host can use a member's number, and must not undo
+    /// what the member has proved: this node would wait for that proof for ever.</summary>
+    public void HeardFromCaller(int nodeId, KeyProof proof)
+    {
+        if (proof.Key is not null || _proofs.GetValueOrDefault(nodeId).Key is null)
+        {
+            Heard(nodeId, proof);
+        }
+    }
+
     /// <summary>A node whose identity fits has said hello.</summary>
     public void Heard(int nodeId, KeyProof proof)
     {
