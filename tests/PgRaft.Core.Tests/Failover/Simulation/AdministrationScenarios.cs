@@ -151,6 +151,22 @@ public sealed class AdministrationScenarios
     }
 
     [Fact]
+    public void A_failover_right_after_an_election_waits_for_the_last_leaders_permit()
+    {
+        var cluster = new SimulatedCluster(seed: 12);
+        cluster.MakeLeader(cluster[1]);
+
+        cluster[1].Side = 1;
+        cluster.MakeLeader(cluster[2]);
+        cluster.Order(o => o.FailOver(acceptsLoss: false));
+        Assert.True(cluster[1].Server.Permit.Allows(cluster.Clock.NowMs));
+        cluster.Until("another has a permit", () => cluster.Primary.Id != 1
+            && cluster.Primary.Server.Permit.Allows(cluster.Clock.NowMs));
+
+        Assert.False(cluster[1].Server.Permit.Allows(cluster.Clock.NowMs));
+    }
+
+    [Fact]
     public void A_primary_with_a_problem_hands_over()
     {
         var cluster = new SimulatedCluster(seed: 10);

@@ -53,6 +53,9 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
         (Leader, _electionAtMs) = (null, _clock.NowMs + forMs);
     }
 
+    /// <summary>All that can hear the leader do so now.</summary>
+    public void ReachAll() => Replicate(Leader!, percent: 100);
+
     public void Tick()
     {
         if (Leader is not null && Leader.BelievesItLeads && HasMajority(Leader.Node))
@@ -139,7 +142,7 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
                 : _clock.OneOf(able);
             (Leader, Favourite) = (new FakeLeader(node), null);
             cluster.Trace($"node {node.Id} leads");
-            Replicate(Leader, percent: 100);
+            ReachAll();
         }
     }
 

@@ -142,7 +142,13 @@ internal sealed class RandomRun
         int forMs = _clock.Between(1, _cluster.State.FailoverAfterMs * 2);
         _cluster.Trace($"FAULT no leader for {forMs} ms");
         _cluster.Raft.Depose(forMs);
-        _cluster.Run(forMs + _cluster.State.FailoverAfterMs);
+
+        // It is the last to hear of the next leader.
+        _cluster.Primary.Side = 1;
+        _cluster.Until("another leads", () => _cluster.Raft.Leader?.Machine is not null);
+        _cluster.Primary.Side = 0;
+        _cluster.Raft.ReachAll();
+        _cluster.Run(_cluster.State.FailoverAfterMs);
         Invariants.Require(_cluster.State.Epoch == epoch, "a healthy primary is replaced");
     }
 
