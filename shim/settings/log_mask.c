@@ -11,6 +11,10 @@
  *
  * On failure: only out of memory.
  */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE				/* strcasestr */
+#endif
+
 #include "settings/settings.h"
 
 #include "tcop/tcopprot.h"
