@@ -300,7 +300,18 @@ public sealed class CloneTests : ServerTest
             "it is said", () => cluster.Servers[1].ScalarAsync<string>(
                 "SELECT note FROM pgraft.cluster WHERE node_id = 3"),
             note => note?.Contains(reason, StringComparison.Ordinal) == true);
-        Assert.Equal(1, await other.ScalarAsync<int>("SELECT i FROM own"));
+        Assert.True(await RefusesAsync(other));
+
+        // The manual's way to use its database again.
+        other.Settings["pgraft.manage_replication"] = "off";
+        await other.ReloadAsync();
+        var settings = other.ConnectionSettings;
+        settings.Options = "-c default_transaction_read_only=on";
+        await using var reader = await TestServer.OpenAsync(settings.ConnectionString);
+        await Poll.UntilAsync(
+            "it is detached", () => reader.ScalarAsync<bool>("SELECT pgraft_detach()"));
+        await other.ExecuteAsync("INSERT INTO own VALUES (2)");
+        Assert.Equal(3, await other.ScalarAsync<long>("SELECT sum(i) FROM own"));
     }
 
     private static async Task<bool> RefusesAsync(TestServer server)

@@ -83,9 +83,10 @@ public sealed class DivergedServerTests : ServerTest
                 refused.Output, StringComparison.Ordinal);
         }
 
-        await Poll.UntilAsync(
-            "one of the same epoch is taken", () => ConnectAsStandbyAsync(primary, epoch),
-            result => result.Status == 0);
+        // One of the same epoch gets as far as the check of its token.
+        Assert.Contains(
+            "does not come from that member", (await ConnectAsStandbyAsync(primary, epoch)).Output,
+            StringComparison.Ordinal);
     }
 
     // As a WAL receiver begins.

@@ -22,7 +22,9 @@ public sealed class UnarchivedWalTests : ServerTest
         var (first, second, third) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
         string[] waiting = await FillAsync(first, segments: 2);
         await second.ExecuteAsync("SELECT pgraft_switchover(2)");
-        await cluster.SettledAsync();
+
+        // If it has written more meanwhile, it gives its archiver time before it is rewound.
+        await cluster.SettledAsync(Patience);
 
         // More than wal_keep_size, so that a standby's restartpoint would remove them.
         string[] later = await FillAsync(second, segments: 3);

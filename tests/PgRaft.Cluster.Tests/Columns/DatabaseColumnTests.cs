@@ -34,7 +34,8 @@ public sealed class DatabaseColumnTests : ServerTest
         Assert.Equal(
             [
                 $"1|primary|1||127.0.0.1:{primary.Port}|",
-                $"2|standby|1|sync|127.0.0.1:{cluster.Servers[2].Port}|",
+                $"2|standby|1|sync|127.0.0.1:{cluster.Servers[2].Port}|"
+                    + "its replay is delayed or paused",
                 $"3|standby|1|sync|127.0.0.1:{cluster.Servers[3].Port}|",
             ],
             await primary.RowsAsync(

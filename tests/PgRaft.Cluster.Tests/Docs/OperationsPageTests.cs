@@ -32,7 +32,7 @@ public sealed class OperationsPageTests : ServerTest
         Assert.Same(primary, await cluster.PrimaryAsync());
         await primary.ExecuteAsync("SELECT pgraft_maintenance(NULL)");
         await cluster.FollowedAsync(primary);
-        Assert.Equal(1, await primary.ScalarAsync<long>("SELECT epoch FROM pgraft.failover"));
+        Assert.Equal(1, await primary.ScalarAsync<int>("SELECT max(timeline) FROM pgraft.cluster"));
 
         // Without it, the same restart is a switchover.
         await primary.RestartAsync();

@@ -44,7 +44,7 @@ public sealed class PageTests
     public void Every_message_in_the_troubleshooting_page_is_one_of_ours()
     {
         var page = new DocPage("docs/troubleshooting.md");
-        var sources = Sources("shim", "*.c") + Sources("src", "*.cs");
+        var sources = Sources("shim", "*.c", "*.h") + Sources("src", "*.cs");
         var joined = Regex.Replace(sources, "(?<!\\\\)\"\\s*(\\+\\s*)?\\$?\"", "")
             .Replace("\\\"", "\"", StringComparison.Ordinal);
         var fragments = page.Blocks

@@ -45,7 +45,9 @@ public abstract partial class NodePowerFailure
         async sync =>
         {
             var disk = new SimulatedDisk();
-            await using var cluster = Cluster(disk, founders: 1);
+
+            // With a second member, a leader whose heartbeats are late steps down.
+            await using var cluster = Cluster(disk, founders: 1, timeoutMs: 1000);
             await cluster[1].StartAsync(TestCluster.Limit);
             await cluster.LeaderAsync();
             var second = cluster.Add(cluster.Prepare(

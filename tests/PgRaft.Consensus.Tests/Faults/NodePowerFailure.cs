@@ -35,11 +35,11 @@ public abstract partial class NodePowerFailure
     }
 
     // Node 1 on the disk; the other founders are not there.
-    private static TestCluster Cluster(SimulatedDisk disk, int founders)
+    private static TestCluster Cluster(SimulatedDisk disk, int founders, int? timeoutMs = null)
     {
         var cluster = new TestCluster
         {
-            ElectionTimeout = founders == 1 ? SoleTimeoutMs : FollowerTimeoutMs,
+            ElectionTimeout = timeoutMs ?? (founders == 1 ? SoleTimeoutMs : FollowerTimeoutMs),
         };
         cluster.Runtime = cluster.Runtime with { SnapshotIntervalEntries = 8, MaxLogEntries = 4 };
         var clock = new TestClock(rate: 1);

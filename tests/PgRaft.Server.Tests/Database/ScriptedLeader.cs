@@ -55,7 +55,9 @@ internal sealed class ScriptedLeader : IAsyncDisposable
         NodeId = id,
         SystemId = FakeServers.SystemId,
         Revision = Node.StateMachine.Failover?.Revision ?? 0,
-        Epoch = Node.StateMachine.Failover?.Epoch ?? 0,
+        Epoch = Node.StateMachine.Failover is { } state
+            ? state.Epoch - (state.Phase == EpochPhase.Vacant ? 1 : 0)
+            : 0,
         Role = ServerRole.Standby,
         Timeline = First,
         EndLsn = 100,
@@ -64,11 +66,18 @@ internal sealed class ScriptedLeader : IAsyncDisposable
 
     /// <summary>That of a standby that has left the last epoch.</summary>
     public DatabaseReport Promise(int id, ulong lsn) =>
-        Standby(id) with { ReportedEpoch = State.Epoch, ReportedLsn = lsn, EndLsn = lsn };
+        Standby(id) with
+        {
+            Epoch = State.Epoch,
+            ReportedEpoch = State.Epoch,
+            ReportedLsn = lsn,
+            EndLsn = lsn,
+        };
 
     /// <summary>That of a primary whose followers have all its WAL.</summary>
     public DatabaseReport Primary(int id, params int[] followers) => Standby(id) with
     {
+        Epoch = Node.StateMachine.Failover?.Epoch ?? 0,
         Role = ServerRole.Primary,
         History = [First],
         InForce = QuorumText.Of(Node.StateMachine.Failover?.Quorums[^1]),

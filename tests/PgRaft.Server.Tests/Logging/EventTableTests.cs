@@ -94,7 +94,7 @@ public partial class EventTableTests
             .Select(m => new Event(
                 int.Parse(m.Groups[2].ValueSpan, null),
                 m.Groups[1].Value,
-                Conversion().Replace(m.Groups[3].Value, "…")));
+                Conversion().Replace(Regex.Unescape(m.Groups[3].Value), "…")));
 
     private static string FindTop()
     {
@@ -104,7 +104,8 @@ public partial class EventTableTests
         return directory.FullName;
     }
 
-    [GeneratedRegex("ereport\\((\\w+),(?:(?!ereport).)*?errmsg\\(\"pgraft: \\[(\\d+)\\] ([^\"]*)\"",
+    [GeneratedRegex(
+        @"ereport\((\w+),(?:(?!ereport).)*?errmsg\(""pgraft: \[(\d+)\] ((?:[^""\\]|\\.)*)""",
         RegexOptions.Singleline)]
     private static partial Regex WorkerMessage();
 
