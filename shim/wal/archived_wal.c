@@ -13,6 +13,9 @@
  *   its timeline has ended.  That is from its start, and from the end of an epoch, until a
  *   primary admits it or its member names one.
  *
+ * A member with an empty data_dir has no timelines written down.  It is refused only those
+ * that begin before the end of what its data contains; once it is added, it is rewound.
+ *
  * Data that is not consistent yet needs the archive, and keeps it.  A server that is
  * promoted sees all history files, so that it takes a number that is not in use.
  *
@@ -40,7 +43,14 @@
  */
 const char *const pgraft_restore_script =
 	"d=$PGRAFT_MEMBER_DIR\n"
-	"if [ -e " PGRAFT_RECOVERED_FILE " ] || [ ! -e \"$d/" TIMELINES "\" ]; then restore; exit; fi\n"
+	"if [ -e " PGRAFT_RECOVERED_FILE " ]; then restore; exit; fi\n"
+	"if [ ! -e \"$d/" TIMELINES "\" ]; then\n"
+	"  restore || exit\n"
+	"  [ $1 != ${1%.history} ] || exit 0\n"
+	"  fork=$(grep \"^$PGRAFT_DATA_TIMELINE[[:space:]]\" $2 | cut -f2)\n"
+	"  [ -n \"$fork\" ] && [ $(((0x${fork%/*} << 32) + 0x${fork#*/})) -lt $PGRAFT_DATA_END ] || exit 0\n"
+	"  echo \"pgraft: $1 is not restored: this server has gone on after that timeline began\" >&2; exit 1\n"
+	"fi\n"
 	"before= expected=\n"
 	"if [ $1 != ${1%.history} ]; then\n"
 	"  wanted=$((0x${1%.history}))\n"
@@ -105,6 +115,17 @@ pgraft_open_archive(void)
 	(void) unlink(pgraft_in_data_dir(CLOSED));
 }
 
+/* How much of its timeline the data may contain; 0 for a backup, which can go either way. */
+static XLogRecPtr
+end_of_data(const ControlFileData *control, TimeLineID timeline)
+{
+	if (pgraft_has_file("backup_label") || !XLogRecPtrIsInvalid(control->backupStartPoint))
+		return InvalidXLogRecPtr;
+	if (!XLogRecPtrIsInvalid(control->minRecoveryPoint))
+		return control->minRecoveryPoint;
+	return pgraft_find_end_of_wal(control->checkPoint, timeline);
+}
+
 /*
  * Before each recovery.
  */
@@ -115,13 +136,16 @@ pgraft_prepare_restore(void)
 	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
 	TimeLineID	timeline = Max(control->minRecoveryPointTLI, control->checkPointCopy.ThisTimeLineID);
 	bool		is_standby = pgraft_has_file("standby.signal");
+	bool		has_timelines = pgraft_has_file(pgraft_in_data_dir(TIMELINES));
+	XLogRecPtr	end = is_standby && pgraft_manage_replication && !has_timelines ? end_of_data(control, timeline) : 0;
 
 	if (setenv("PGRAFT_DATA_TIMELINE", psprintf("%u", timeline), 1) != 0 ||
+		setenv("PGRAFT_DATA_END", psprintf(UINT64_FORMAT, end), 1) != 0 ||
 		setenv("PGRAFT_SEGMENT_BYTES", psprintf("%d", wal_segment_size), 1) != 0)
 		ereport(FATAL, (errmsg("pgraft: could not set an environment variable: %m")));
 	if (is_standby)
 		(void) unlink(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE));
-	if (is_standby && pgraft_manage_replication && pgraft_has_file(pgraft_in_data_dir(TIMELINES)) &&
+	if (is_standby && pgraft_manage_replication && has_timelines &&
 		!pgraft_has_file("backup_label") && XLogRecPtrIsInvalid(control->backupStartPoint))
 		pgraft_close_archive();
 	else

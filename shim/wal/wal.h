@@ -57,6 +57,10 @@ extern void pgraft_note_recovery_end(void);
 extern bool pgraft_is_past_fork(XLogRecPtr replayed, TimeLineID replayed_on, TimeLineID later);
 extern void pgraft_check_streams(void);
 
+/* ---- end_of_wal.c ---- */
+
+extern XLogRecPtr pgraft_find_end_of_wal(XLogRecPtr start, TimeLineID timeline);
+
 /* ---- torn_record.c ---- */
 
 extern bool pgraft_is_torn(XLogRecPtr end, TimeLineID timeline, bool is_waiting);

@@ -136,6 +136,46 @@ public sealed class ArchivedWalTests : ServerTest
             $"restored log file \"{last}\"", standby.Log(), StringComparison.Ordinal);
     }
 
+    // Without its data_dir it knows nothing of the cluster's history. PostgreSQL would not start
+    // after a checkpoint past the fork, and would put the new timeline over its pages without one.
+    [Theory]
+    [Trait("Category", "versions")]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_former_primary_whose_member_is_replaced_is_rewound(bool hasCheckpoint)
+    {
+        var cluster = await ManagedCluster.StartAsync(configure: s => _archive.Configure(s));
+        Keep(cluster.Servers);
+        var old = cluster.Servers[1];
+        await using (var connection = await old.OpenAsync())
+        {
+            int[] senders = await connection.ScalarAsync<int[]>(
+                "SELECT array_agg(pid) FROM pg_stat_replication");
+            await using var frozen = await Freezer.ProcessesAsync(senders);
+            await connection.ExecuteAsync("SET synchronous_commit = local");
+            await connection.ExecuteAsync("INSERT INTO probe SELECT generate_series(1, 10000)");
+            await connection.ExecuteAsync(hasCheckpoint ? "CHECKPOINT" : "SELECT");
+            await old.KillAsync();
+        }
+
+        var next = await cluster.PrimaryAsync();
+        await Poll.UntilAsync(
+            "the archive has the new timeline",
+            () => File.Exists(Path.Combine(_archive.Location, "00000002.history")));
+        var replacement = new MemberReplacement(old, cluster.Servers.Running);
+        await replacement.RemoveAsync();
+        Directory.Delete(old.DirectoryBeside, recursive: true);
+        await Command.TryRunAsServerUserAsync("touch", $"{old.DataDirectory}/standby.signal");
+
+        await old.TryStartAsync();
+
+        await old.WaitForLogAsync("00000002.history is not restored");
+        await replacement.AddAsync();
+        await next.ExecuteAsync("INSERT INTO probe VALUES (2)");
+        await cluster.SettledAsync(TimeSpan.FromSeconds(90));
+        Assert.Contains(Rewind, old.Log(), StringComparison.Ordinal);
+    }
+
     private static string HoldOf(TestServer server) =>
         Path.Combine(Path.GetDirectoryName(server.DataDirectory)!, "hold");
 

@@ -83,7 +83,9 @@ public sealed class BackupPageTests
             Shows(1, Members, "1|primary|\n2|standby|sync\n3|standby|sync"),
             Do(2, "SELECT pgraft_switchover(2)"),
             Shows(2, Members, "1|standby|sync\n2|primary|\n3|standby|sync"),
-            Lose(2), Lose(3),
+
+            // The primary last, or the others would replace it.
+            Lose(3), Lose(2),
         ]),
         ("What has changed:",
         [
