@@ -13,8 +13,9 @@
  *   its timeline has ended.  That is from its start, and from the end of an epoch, until a
  *   primary admits it or its member names one.
  *
- * A member with an empty data_dir has no timelines written down.  It is refused only those
- * that begin before the end of what its data contains; once it is added, it is rewound.
+ * It also refuses a timeline that begins before the end of what the data contains, even
+ * the cluster's, and even if data_dir is empty.  PostgreSQL would not start, or would put
+ * it over pages that have diverged.  So that server stays as it is until it is rewound.
  *
  * Data that is not consistent yet needs the archive, and keeps it.  A server that is
  * promoted sees all history files, so that it takes a number that is not in use.
@@ -44,13 +45,13 @@
 const char *const pgraft_restore_script =
 	"d=$PGRAFT_MEMBER_DIR\n"
 	"if [ -e " PGRAFT_RECOVERED_FILE " ]; then restore; exit; fi\n"
-	"if [ ! -e \"$d/" TIMELINES "\" ]; then\n"
-	"  restore || exit\n"
-	"  [ $1 != ${1%.history} ] || exit 0\n"
+	"is_promoted() { [ -e \"$d/" PGRAFT_PROMOTED_FILE "\" ] && [ ! -e promote ]; }\n"
+	"fits_data() {\n"
 	"  fork=$(grep \"^$PGRAFT_DATA_TIMELINE[[:space:]]\" $2 | cut -f2)\n"
-	"  [ -n \"$fork\" ] && [ $(((0x${fork%/*} << 32) + 0x${fork#*/})) -lt $PGRAFT_DATA_END ] || exit 0\n"
-	"  echo \"pgraft: $1 is not restored: this server has gone on after that timeline began\" >&2; exit 1\n"
-	"fi\n"
+	"  [ -z \"$fork\" ] || [ $(((0x${fork%/*} << 32) + 0x${fork#*/})) -ge $PGRAFT_DATA_END ] || is_promoted ||\n"
+	"    ! echo \"pgraft: $1 is not restored: this server has gone on after that timeline began\" >&2\n"
+	"}\n"
+	"if [ ! -e \"$d/" TIMELINES "\" ]; then restore && { [ $1 = ${1%.history} ] || fits_data $1 $2; }; exit; fi\n"
 	"before= expected=\n"
 	"if [ $1 != ${1%.history} ]; then\n"
 	"  wanted=$((0x${1%.history}))\n"
@@ -58,10 +59,10 @@ const char *const pgraft_restore_script =
 	"    expected=\"$expected${before:+ $before $start}\" before=$timeline\n"
 	"    if [ $timeline = $wanted ]; then\n"
 	"      restore </dev/null || exit\n"
-	"      [ \" $(echo $(grep -v '^#' $2 | cut -f1,2))\" = \"$expected\" ]; exit\n"
+	"      [ \" $(echo $(grep -v '^#' $2 | cut -f1,2))\" = \"$expected\" ] && fits_data $1 $2; exit\n"
 	"    fi\n"
 	"  done <\"$d/" TIMELINES "\"\n"
-	"  [ $wanted -le $PGRAFT_DATA_TIMELINE ] || { [ -e \"$d/" PGRAFT_PROMOTED_FILE "\" ] && [ ! -e promote ]; } || exit 1\n"
+	"  [ $wanted -le $PGRAFT_DATA_TIMELINE ] || is_promoted || exit 1\n"
 	"else\n"
 	"  [ ! -e \"$d/" CLOSED "\" ] || exit 1\n"
 	"  wanted=$((0x${1%????????????????})) segment=${1#????????}\n"
@@ -136,8 +137,7 @@ pgraft_prepare_restore(void)
 	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
 	TimeLineID	timeline = Max(control->minRecoveryPointTLI, control->checkPointCopy.ThisTimeLineID);
 	bool		is_standby = pgraft_has_file("standby.signal");
-	bool		has_timelines = pgraft_has_file(pgraft_in_data_dir(TIMELINES));
-	XLogRecPtr	end = is_standby && pgraft_manage_replication && !has_timelines ? end_of_data(control, timeline) : 0;
+	XLogRecPtr	end = is_standby && pgraft_manage_replication ? end_of_data(control, timeline) : 0;
 
 	if (setenv("PGRAFT_DATA_TIMELINE", psprintf("%u", timeline), 1) != 0 ||
 		setenv("PGRAFT_DATA_END", psprintf(UINT64_FORMAT, end), 1) != 0 ||
@@ -145,7 +145,7 @@ pgraft_prepare_restore(void)
 		ereport(FATAL, (errmsg("pgraft: could not set an environment variable: %m")));
 	if (is_standby)
 		(void) unlink(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE));
-	if (is_standby && pgraft_manage_replication && has_timelines &&
+	if (is_standby && pgraft_manage_replication && pgraft_has_file(pgraft_in_data_dir(TIMELINES)) &&
 		!pgraft_has_file("backup_label") && XLogRecPtrIsInvalid(control->backupStartPoint))
 		pgraft_close_archive();
 	else

@@ -176,6 +176,32 @@ public sealed class ArchivedWalTests : ServerTest
         Assert.Contains(Rewind, old.Log(), StringComparison.Ordinal);
     }
 
+    // Its rewind was given up, so it starts as a standby with the data that has diverged.
+    [Fact]
+    public async Task A_former_primary_still_starts_when_its_successor_is_gone_before_the_rewind()
+    {
+        var cluster = await ManagedCluster.StartAsync(configure: s => _archive.Configure(s));
+        Keep(cluster.Servers);
+        var old = cluster.Servers[1];
+        await old.KillAsync();
+        var next = await cluster.PrimaryAsync();
+        await Poll.UntilAsync(
+            "the archive has the new timeline",
+            () => File.Exists(Path.Combine(_archive.Location, "00000002.history")));
+        next.Settings["pgraft.replication_address"] = $"'127.0.0.1:{old.Port}'";
+        await next.ReloadAsync();
+
+        await old.TryStartAsync();
+
+        await Poll.UntilAsync(
+            "it starts as a standby on its own timeline",
+            () => old.Log().Contains("00000002.history is not restored", StringComparison.Ordinal),
+            TimeSpan.FromSeconds(90));
+        next.Settings.Remove("pgraft.replication_address");
+        await next.ReloadAsync();
+        await cluster.SettledAsync(TimeSpan.FromSeconds(90));
+    }
+
     private static string HoldOf(TestServer server) =>
         Path.Combine(Path.GetDirectoryName(server.DataDirectory)!, "hold");
 
