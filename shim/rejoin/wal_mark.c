@@ -198,11 +198,18 @@ pgraft_keep_wal_mark(void)
 	static Mark last;
 	static XLogRecPtr last_flushed = 0;
 	static int64 next_ms = 0;
+	static char *record = NULL;
 	TimeLineID	timeline = 0;
 	XLogRecPtr	flushed;
 	Mark		mark;
 
 	if (!pgraft_has_role() || pgraft_boot_ms() < next_ms || (flushed = flushed_wal(&timeline)) == last_flushed)
+		return;
+
+	/* A data_dir that the core has not set up must stay empty. */
+	if (record == NULL)
+		record = pgraft_in_data_dir(PGRAFT_RECORD);
+	if (!pgraft_exists(record))
 		return;
 	if (next_ms == 0 && !read_mark(&last))
 		last = (Mark) {0};
