@@ -11,7 +11,7 @@
  *
  * Threading: the postmaster installs it; the hooks run in every process that reloads.
  *
- * On failure: a command that would become too long runs as it is.
+ * On failure: a command that would become too long runs as it is, with a warning.
  */
 #include "wal/wal.h"
 
@@ -64,10 +64,17 @@ fits(const char *command)
 static void
 replace(char **variable, const char *plain, bool is_wrapped, const char *wrapped)
 {
-	char	   *copy = strdup(is_wrapped && plain[0] != '\0' && fits(wrapped) ? wrapped : plain);
+	bool		is_wanted = is_wrapped && plain[0] != '\0';
+	char	   *copy = strdup(is_wanted && fits(wrapped) ? wrapped : plain);
 
 	if (copy == NULL)
 		return;
+	if (is_wanted && !fits(wrapped) && !IsUnderPostmaster)
+		ereport(WARNING,
+				(errmsg("pgraft: \"%s\" runs without pgraft's checks, because it is too long",
+						variable == &XLogArchiveCommand ? "archive_command" : "restore_command"),
+				 errdetail("After a failover, archiving can stop, or a standby can replay WAL that is not the cluster's."),
+				 errhint("Put \"archive_command\" and \"restore_command\" into scripts.")));
 	free(*variable);
 	*variable = copy;
 }

@@ -136,6 +136,13 @@ pgraft_share_leftovers(void)
 		write_list(INHERITED, "", ready);
 }
 
+static void
+note_dropped(List *names)
+{
+	if (names != NIL)
+		write_list(PGRAFT_DROPPED_FILE, pgraft_read_small_file(pgraft_in_data_dir(PGRAFT_DROPPED_FILE)), names);
+}
+
 /*
  * Before a rewind or a copy.  What has diverged belongs in no archive.
  */
@@ -156,8 +163,16 @@ pgraft_set_unarchived_aside(void)
 			errno != EEXIST && errno != ENOENT)
 			dropped = lappend(dropped, name);
 	}
-	if (dropped != NIL)
-		write_list(PGRAFT_DROPPED_FILE, pgraft_read_small_file(pgraft_in_data_dir(PGRAFT_DROPPED_FILE)), dropped);
+	note_dropped(dropped);
+}
+
+/* pg_rewind empties a file that the primary has too before it fetches it, and may end between. */
+static bool
+is_cut_short(const char *path, const char *name)
+{
+	struct stat status;
+
+	return stat(path, &status) == 0 && status.st_size < (IsXLogFileName(name) ? wal_segment_size : 1);
 }
 
 static void
@@ -165,17 +180,24 @@ take_back_unarchived(void)
 {
 	DIR		   *dir = AllocateDir(KEPT);
 	struct dirent *entry;
+	List	   *dropped = NIL;
 
 	while (dir != NULL && (entry = ReadDirExtended(dir, KEPT, LOG)) != NULL)
 	{
 		char	   *kept = psprintf(KEPT "/%s", entry->d_name);
+		char	   *path = psprintf(XLOGDIR "/%s", entry->d_name);
 
-		if (entry->d_name[0] == '.' ||
-			(link(kept, psprintf(XLOGDIR "/%s", entry->d_name)) != 0 && errno != EEXIST))
+		if (entry->d_name[0] == '.')
 			continue;
-		mark_ready(entry->d_name);
+		if (is_cut_short(kept, entry->d_name) && !pgraft_has_file(path))
+			dropped = lappend(dropped, pstrdup(entry->d_name));
+		else if (link(kept, path) == 0 || errno == EEXIST)
+			mark_ready(entry->d_name);
+		else
+			continue;
 		(void) unlink(kept);
 	}
+	note_dropped(dropped);
 	FreeDir(dir);
 	(void) rmdir(KEPT);
 }

@@ -79,6 +79,25 @@ public sealed class UnarchivedWalTests : ServerTest
         Assert.Contains("making this server a standby", old.Log(), StringComparison.Ordinal);
     }
 
+    // As a pg_rewind leaves it that has lost its source.
+    [Fact]
+    public async Task A_kept_file_that_was_cut_short_is_reported_and_not_archived()
+    {
+        const string Name = "000000010000000100000001";
+        var cluster = await StartAsync(canRestore: true);
+        var standby = cluster.Servers[2];
+        await standby.StopAsync();
+        await Command.TryRunAsServerUserAsync(
+            "sh", "-c", "mkdir \"$0\" && : >\"$0/$1\"",
+            Path.Combine(standby.DataDirectory, "pgraft.unarchived"), Name);
+
+        await standby.StartAsync();
+
+        Assert.False(File.Exists(Path.Combine(standby.DataDirectory, "pg_wal", Name)));
+        Assert.True(await standby.ScalarAsync<bool>(
+            "SELECT EXISTS (SELECT FROM pgraft.settings_check WHERE finding ~ 'can have a gap')"));
+    }
+
     private static string OutageOf(TestServer server) =>
         Path.Combine(Path.GetDirectoryName(server.DataDirectory)!, "outage");
 
