@@ -283,10 +283,12 @@ carry_out(Task *task)
 	int			failures = 0;
 
 	pgraft_lock_out_others();
-	if (is_other_database())
+	if (is_other_database() || pgraft_is_recovered())
 	{
 		ereport(LOG,
-				(errmsg("pgraft: the data directory has another database cluster now, and is left as it is"),
+				(pgraft_is_recovered()
+				 ? errmsg("pgraft: the data directory comes from a recovery now, and is left as it is")
+				 : errmsg("pgraft: the data directory has another database cluster now, and is left as it is"),
 				 errdetail("The rewind or copy that was begun is not continued.")));
 		if (!end_task())
 			ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));

@@ -29,7 +29,13 @@ public sealed class RecoveredDataTests : ServerTest
         member.Settings["recovery_target_lsn"] = $"'{target}'";
         member.Settings["recovery_target_action"] = "promote";
 
+        // A copy that was under way when the server was stopped is not continued either.
+        await Command.TryRunAsServerUserAsync(
+            "sh", "-c", "echo \"clone $1\" >\"$0/rejoin\"", member.DirectoryBeside,
+            Standby.ConnectionTo(primary));
+
         await member.StartAsync();
+        await member.WaitForLogAsync("comes from a recovery now, and is left as it is");
         await member.WaitForLogAsync("selected new timeline ID: 2");
         await member.WaitForLogAsync("ready to accept connections");
         await member.RestartAsync();
