@@ -39,6 +39,7 @@
 
 static ClientAuthentication_hook_type previous_authentication_hook = NULL;
 static ExecutorStart_hook_type next_executor_start = standard_ExecutorStart;
+static ExecutorFinish_hook_type next_executor_finish = standard_ExecutorFinish;
 static object_access_hook_type previous_access_hook = NULL;
 
 /* Not a background process, nor a member that copies this server's data. */
@@ -155,6 +156,15 @@ executor_start(QueryDesc *query, int flags)
 	next_executor_start(query, flags);
 }
 
+/* One that has waited for a row's lock goes by a commit that its snapshot does not see. */
+static void
+executor_finish(QueryDesc *query)
+{
+	if (unlikely(pgraft_may_show_unconfirmed()))
+		look_closely();
+	next_executor_finish(query);
+}
+
 /* A function that is called by the fast-path protocol, as for large objects, has no statement. */
 static void
 at_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
@@ -222,6 +232,9 @@ pgraft_reads_install(void)
 	if (ExecutorStart_hook != NULL)
 		next_executor_start = ExecutorStart_hook;
 	ExecutorStart_hook = executor_start;
+	if (ExecutorFinish_hook != NULL)
+		next_executor_finish = ExecutorFinish_hook;
+	ExecutorFinish_hook = executor_finish;
 	previous_access_hook = object_access_hook;
 	object_access_hook = at_object_access;
 }

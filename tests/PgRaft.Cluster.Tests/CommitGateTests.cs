@@ -102,6 +102,32 @@ public sealed class CommitGateTests : ServerTest
         await Poll.UntilAsync("all are shown", () => primary.ScalarAsync<long>(Count), n => n == 3);
     }
 
+    // As a client does that tries again: it would be told that its row is there.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Nor_is_it_shown_to_a_statement_that_has_waited_for_its_lock()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var primary = cluster.Servers[1];
+        await primary.ExecuteAsync(
+            "SELECT pgraft_configure_failover('strict', failover_after => '10 min')");
+        await primary.ExecuteAsync("CREATE TABLE t (i int PRIMARY KEY)");
+        var admin = await SessionAsync(primary, ReadAnyway);
+        await using var frozen = await Freezer.ProcessesAsync(
+            [.. cluster.Servers.Servers.Skip(1).Select(ReceiverOf)]);
+        var first = await WaitingCommitAsync(primary, admin);
+        var second = FailureAsync(
+            primary.ExecuteAsync("INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING"));
+        await Poll.UntilAsync("the second waits", () => admin.ScalarAsync<bool>(
+            "SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted)"));
+
+        await admin.ScalarAsync<bool>("SELECT pg_terminate_backend($1)", first.Backend);
+
+        await AssertNoAnswerAsync(first.Commit);
+        Assert.Equal("57P03", await second);
+    }
+
     // PostgreSQL has the row and the command's tag in its buffer before it commits, and a warning
     // would send them.
     private async Task<(int Backend, Task Commit)> WaitingCommitAsync(
