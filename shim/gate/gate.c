@@ -43,6 +43,9 @@
 /* In data_dir: what the core remembers of the database's role while it is managed. */
 #define RECORD "database"
 
+/* There too: it was found to be no part of the managed database (LocalServer.cs). */
+#define FENCED "fenced"
+
 static ProcessUtility_hook_type previous_utility_hook = NULL;
 
 /* In shared memory: every transaction comes here. */
@@ -247,17 +250,23 @@ end_commit(XLogRecPtr upto)
 	bool		is_needed = PGRAFT_PERMIT_END(pgraft_read_permit()) != PGRAFT_PERMIT_NOT_NEEDED;
 	uint64		permit;
 	const char *reason = NULL;
+	bool		is_late;
 
 	/*
 	 * Standbys first: a server that is replaced loses its permit before its list of
-	 * standbys is emptied.  A late permit is as good as a timely one in the same epoch.
+	 * standbys is emptied.  A late permit is as good as a timely one in the same epoch,
+	 * but may have come with another list.
 	 */
-	if (is_needed && needs_standbys && !await_standbys(upto))
-		reason = "Too few standbys have confirmed the transaction.";
-	pg_read_barrier();
-	permit = pgraft_read_permit();
-	if (reason == NULL && unlikely(!pgraft_permit_allows(permit, true)) && !await_permit(&permit, true))
-		reason = "The permit to commit ended while the transaction was committing.";
+	do
+	{
+		if (is_needed && needs_standbys && !await_standbys(upto))
+			reason = "Too few standbys have confirmed the transaction.";
+		pg_read_barrier();
+		permit = pgraft_read_permit();
+		is_late = reason == NULL && unlikely(!pgraft_permit_allows(permit, true));
+		if (is_late && !await_permit(&permit, true))
+			reason = "The permit to commit ended while the transaction was committing.";
+	} while (is_late && reason == NULL);
 	if (reason == NULL && PGRAFT_PERMIT_EPOCH(permit) != PGRAFT_PERMIT_EPOCH(permit_before) &&
 		PGRAFT_PERMIT_END(permit_before) != PGRAFT_PERMIT_NOT_NEEDED)
 		reason = "Another primary was appointed while the transaction was committing.";
@@ -406,7 +415,8 @@ pgraft_gate_close(void)
 void
 pgraft_gate_init(PgraftGate *gate)
 {
-	bool		was_managed = access(psprintf("%s/%s", pgraft_data_dir_path(), RECORD), F_OK) == 0;
+	bool		was_managed = access(psprintf("%s/%s", pgraft_data_dir_path(), RECORD), F_OK) == 0 ||
+		access(psprintf("%s/%s", pgraft_data_dir_path(), FENCED), F_OK) == 0;
 
 	pgraft_gate = gate;
 	gate->permit = was_managed || pgraft_has_role() ? 0 : PGRAFT_PERMIT_NOT_NEEDED;

@@ -25,6 +25,7 @@
 
 static WalReceiverFunctionsType receiver_functions;
 static walrcv_connect_fn next_connect;
+static walrcv_get_conninfo_fn next_get_conninfo;
 static uint64 token = 0;
 
 /* Never 0. */
@@ -55,6 +56,18 @@ connect_with_secrets(const char *conninfo, PGRAFT_CONNECT_PARAMETERS)
 						with_secrets(conninfo) : conninfo, PGRAFT_CONNECT_ARGUMENTS);
 }
 
+/* For pg_stat_wal_receiver, which monitoring roles read.  PostgreSQL masks only passwords. */
+static char *
+conninfo_without_token(WalReceiverConn *connection)
+{
+	char	   *conninfo = next_get_conninfo(connection);
+	char	   *secret = psprintf(PGRAFT_TOKEN_OPTION "%llx", (unsigned long long) token);
+	char	   *at = conninfo == NULL ? NULL : strstr(conninfo, secret);
+
+	return at == NULL ? conninfo :
+		psprintf("%.*s" PLACEHOLDER "%s", (int) (at - conninfo), conninfo, at + strlen(secret));
+}
+
 /*
  * In the postmaster, after the library of the WAL receiver was loaded.
  */
@@ -67,5 +80,7 @@ pgraft_receiver_install(void)
 	receiver_functions = *WalReceiverFunctions;
 	next_connect = receiver_functions.walrcv_connect;
 	receiver_functions.walrcv_connect = connect_with_secrets;
+	next_get_conninfo = receiver_functions.walrcv_get_conninfo;
+	receiver_functions.walrcv_get_conninfo = conninfo_without_token;
 	WalReceiverFunctions = &receiver_functions;
 }

@@ -39,6 +39,12 @@ public sealed class MemberIdentityTests : ServerTest
         Assert.Equal(
             2, await primary.ScalarAsync<long>("SELECT count(*) FROM pg_replication_slots"));
 
+        Assert.Contains(
+            "token=unknown",
+            await cluster.Servers[2].ScalarAsync<string>(
+                "SELECT conninfo FROM pg_stat_wal_receiver"),
+            StringComparison.Ordinal);
+
         var copy = await CopyAsync(cluster.Servers[2]);
         await cluster.Servers[2].KillAsync();
         await copy.StartAsync();
@@ -86,6 +92,16 @@ public sealed class MemberIdentityTests : ServerTest
                 TestContext.Current.CancellationToken);
             Assert.Equal(HttpStatusCode.ServiceUnavailable, answer.StatusCode);
         }
+
+        // Nor after a restart, with no leader to tell it.
+        await cluster.Servers[1].KillAsync();
+        await cluster.Servers[2].KillAsync();
+        await stranger.KillAsync();
+        await stranger.TryStartAsync();
+        await stranger.WaitForLogAsync("(?s)ready to accept connections.*ready to accept");
+        error = await Assert.ThrowsAsync<Npgsql.PostgresException>(
+            () => stranger.ExecuteAsync("CREATE TABLE t ()"));
+        Assert.Contains("not the primary", error.MessageText, StringComparison.Ordinal);
     }
 
     // As on a spare host, with the standby's own postgresql.auto.conf.

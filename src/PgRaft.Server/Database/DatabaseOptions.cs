@@ -40,7 +40,8 @@ internal sealed record DatabaseOptions(
         var own = ConnInfoText.Parse(ConnInfo) ?? [];
         string options = own.LastOrDefault(p => p.Name == "options").Value + TokenPlaceholder;
         string shown = string.Concat(own
-            .Where(p => p.Name is not ("password" or "sslpassword" or "options"))
+            .Where(p => p.Name is not ("password" or "sslpassword" or "oauth_client_secret"
+                or "scram_client_key" or "scram_server_key" or "options"))
             .Select(p => $" {p.Name}={ConnInfoText.Quote(p.Value)}"));
         return string.Create(
             System.Globalization.CultureInfo.InvariantCulture,

@@ -1,11 +1,14 @@
 // A member's own server and files: reads their state, and executes the orders of MemberState.
 //
 // The shim leaves the file "restored" in data_dir when it starts on data that is older than what
-// the server had (rejoin.c). It is removed here once the server has caught up.
+// the server had (rejoin.c). It is removed here once the server has caught up. A server that is
+// left alone has no record; the file "fenced" keeps it from committing after a restart (gate.c).
 // Threading: the member's loop; Record from any thread. Failure: an order that fails is logged
 // once, and its error returned.
 using Microsoft.Extensions.Logging;
 
+using PgRaft.Consensus;
+using PgRaft.Consensus.Storage;
 using PgRaft.Core.Failover;
 using PgRaft.Server.Logging;
 
@@ -30,6 +33,8 @@ internal sealed class LocalServer(
     public MemberRecord? Record => _record;
 
     private string RestoredPath => Path.Combine(dataDirectory, "restored");
+
+    private string FencedPath => Path.Combine(dataDirectory, "fenced");
 
     public void Open()
     {
@@ -61,6 +66,12 @@ internal sealed class LocalServer(
     {
         try
         {
+            // They wait for the disk.
+            if (order is MemberOrder.Save or MemberOrder.Restart or MemberOrder.RemoveAbandoned)
+            {
+                await DedicatedThread.SwitchTo();
+            }
+
             await (order switch
             {
                 MemberOrder.SetRole(var role) => database.SetRoleAsync(
@@ -92,6 +103,7 @@ internal sealed class LocalServer(
     public async Task DetachAsync()
     {
         MemberRecordFile.Delete(dataDirectory);
+        File.Delete(FencedPath);
         _record = null;
         ForgetRestore();
         if ((await database.SetTokensAsync([]).ConfigureAwait(false)).Role == ServerRole.Primary)
@@ -115,6 +127,11 @@ internal sealed class LocalServer(
                 break;
             case MemberOrder.SetPermit(var permit, var isFencing):
                 database.Permit = permit;
+                if (permit is { Epoch: 0, IsClosed: true } && _record is null)
+                {
+                    DurableFile.Write(FencedPath, []);
+                }
+
                 if (isFencing)
                 {
                     logger.DatabaseFenced(state!.FailoverAfterMs);
