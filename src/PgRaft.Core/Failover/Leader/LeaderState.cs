@@ -122,6 +122,7 @@ public sealed class LeaderState
         report is { Role: ServerRole.Primary, IsEnding: false, IsRestarted: false }
         && MemberReports.IsOurs(state, report)
         && report.InForce is { } inForce && state.Quorums.Contains(inForce.ToQuorum())
+        && (state.Mode != SyncMode.Strict || inForce.Needed >= state.NeededStandbys)
         && LeaderDecision.MayWrite(state, new ServerObservation
         {
             NodeId = report.NodeId,
@@ -247,6 +248,8 @@ public sealed class LeaderState
             isDrained ? report!.EndLsn : _measured.WalEndLsn, report?.IsEnding ?? false, isDrained,
             IsStalled: report?.StalledMs > state.FailoverAfterMs,
             HasProblem: report?.Problem is not null && nowMs >= _nextHandoverMs,
-            IsRestarted: isCurrent && report is { IsRestarted: true, IsOff: false, Priority: > 0 });
+            IsRestarted: isCurrent && report is { IsOff: false }
+                and ({ IsRestarted: true, Priority: > 0 }
+                    or { IsRestored: true, Role: ServerRole.Standby }));
     }
 }

@@ -114,7 +114,11 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             FlushedLsn = following?.FlushedLsn ?? 0,
             LagBytes = contact.LagOf(state, report.EndLsn),
             HasProblem = report.Problem is not null,
-            IsRestored = report.IsRestored,
+
+            // The last primary has made the newest timeline, so data without it is older.
+            IsRestored = report.IsRestored || (nodeId == state.Quorums[^1].Primary
+                && report.Timeline.Number > 0
+                && report.Timeline.Number < state.History.Newest.Number),
             IsRestarted = report.IsRestarted,
             IsDelayed = report.IsDelayed,
             IsLeftAlone = !isOurs || report.IsOff,

@@ -219,6 +219,12 @@ public sealed class MemberState
                 : null;
         }
 
+        // The last worker's: this one may go by an old state, with a quorum that no longer counts.
+        if (_asked == default && permit.EndMs > nowMs)
+        {
+            return new MemberOrder.SetPermit(permit with { EndMs = nowMs });
+        }
+
         if (!permit.IsClosed && nowMs > permit.EndMs + state.FailoverAfterMs)
         {
             return new MemberOrder.SetPermit(new Permit(permit.Epoch), IsFencing: true);
@@ -458,6 +464,11 @@ public sealed class MemberState
             IsEnding = IsOnlyEnding(state, server)
                 || (server.IsEnding && (isDrained || server.Role != ServerRole.Primary))
                 || (isRestartedPrimary && state!.Phase == EpochPhase.Running),
+
+            // And this, that the server which it has appointed has restarted since its report.
+            IsRestored = plain.IsRestored
+                || (IsLeaderOfRelease11 && _move.Phase == MemberPhase.Restarted
+                    && state?.Phase == EpochPhase.Promoting),
             WantsToRejoin = _move.WantsToRejoin && !server.IsEnding,
             Note = _move.Note,
             Waiting = nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null,

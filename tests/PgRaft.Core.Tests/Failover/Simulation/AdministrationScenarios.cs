@@ -26,6 +26,24 @@ public sealed class AdministrationScenarios
         Assert.True(cluster.WritesWithin(20_000));
     }
 
+    // pgraft_configure_failover returns at once while the primary has no permit.
+    [Fact]
+    public void No_permit_is_given_for_a_quorum_that_is_too_small_for_strict_mode()
+    {
+        var cluster = new SimulatedCluster(seed: 11, mode: SyncMode.Async);
+        cluster.MakeLeader(cluster[2]);
+        cluster.Pause(600_000);
+        cluster[1].Side = 1;
+        cluster.Run(5000);
+        var state = cluster.State! with { Mode = SyncMode.Strict };
+        var report = cluster.Raft.Leader!.Machine!.Reports[1]!.Value.Report;
+
+        long PermitIn(FailoverState given) => cluster.Raft.Leader.Machine.OnReport(
+            report, new ClusterView(given, cluster.Ids, 0, 0), cluster.Clock.NowMs).PermitEpoch;
+
+        Assert.Equal((1, 0), (PermitIn(cluster.State), PermitIn(state)));
+    }
+
     [Fact]
     public void Strict_mode_with_more_standbys_than_there_are_is_refused()
     {

@@ -28,7 +28,7 @@ internal sealed class Node
 
     public int Priority { get; set; } = 1;
 
-    public MemberRecord? Record { get; private set; }
+    public MemberRecord? Record { get; set; }
 
     /// <summary>The newest epoch in which it has told a leader that it left the ones before.
     /// </summary>

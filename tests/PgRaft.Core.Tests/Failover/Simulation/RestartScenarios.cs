@@ -109,6 +109,57 @@ public sealed class RestartScenarios
     }
 
     [Fact]
+    public void A_snapshot_of_its_time_as_a_standby_does_not_make_it_the_primary_again()
+    {
+        var cluster = new SimulatedCluster(seed: 9);
+        var (snapshot, record) = (cluster[2].Server.TakeSnapshot(), cluster[2].Record!);
+        cluster.Order(o => o.SwitchOver(2));
+        cluster.Until("node 2 is the primary", () => cluster.State!.Primary == 2);
+        cluster.Settle();
+        cluster.MakeLeader(cluster[3]);
+        cluster[1].Server.ReloadMs = cluster[3].Server.ReloadMs = 5000;
+
+        cluster[2].Kill();
+        cluster[2].Server.PutBack(snapshot, isNoticed: false);
+        cluster[2].Record = record;
+        cluster[2].Start();
+        cluster.UntilItWrites();
+
+        Assert.NotEqual(2, cluster.State!.Primary);
+    }
+
+    [Fact]
+    public void A_primary_that_is_known_to_be_restored_is_replaced_during_maintenance()
+    {
+        var cluster = new SimulatedCluster(seed: 10);
+        var snapshot = cluster[1].Server.TakeSnapshot();
+        cluster.Run(2000);
+        cluster.Pause(600_000);
+
+        cluster[1].Kill();
+        cluster[1].Server.PutBack(snapshot, isNoticed: true);
+        cluster[1].Start();
+
+        Assert.True(cluster.WritesWithin(30_000));
+        Assert.NotEqual(1, cluster.State!.Primary);
+    }
+
+    [Fact]
+    public void A_new_worker_does_not_use_the_last_ones_permit()
+    {
+        var cluster = new SimulatedCluster(seed: 11);
+        cluster[1].Side = 1;
+        var permit = cluster[1].Server.Permit;
+
+        cluster[1].StopWorker();
+        cluster[1].StartWorker();
+        cluster.Run(300);
+
+        Assert.True(permit.Allows(cluster.Clock.NowMs));
+        Assert.False(cluster[1].Server.Permit.Allows(cluster.Clock.NowMs));
+    }
+
+    [Fact]
     public void A_primary_with_another_database_gets_no_permit_and_is_left_alone()
     {
         var cluster = new SimulatedCluster(seed: 6);
