@@ -7,7 +7,7 @@
  * no longer, and a dead one never will, but what it wrote last carries its own
  * end (lease, leader's contact, lost quorum): at that moment the answer changes
  * with nobody there to say so.  The core's StatusPublisher does the same sums
- * before it writes a new status (Questions.cs, AnswerKeeper.cs); both must come
+ * before it writes a new status (HealthRules.cs, HealthTimes.cs); both must come
  * to the same.  While there is no core to ask, the shim has an account of its
  * own, which each change of the worker's state carries on.
  *

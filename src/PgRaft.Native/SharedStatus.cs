@@ -15,7 +15,7 @@ internal sealed unsafe class SharedStatus : IStatusSink
     private readonly WakeEvent _wake;
     private readonly Func<long> _droppedRecords;
     private readonly Lock _lock = new();
-    private readonly AnswerKeeper _answers;
+    private readonly HealthTimes _answers;
     private readonly ulong _workerGeneration;
     private readonly int _nodeId;
     private ulong _sequence;
@@ -30,7 +30,7 @@ internal sealed unsafe class SharedStatus : IStatusSink
         _nodeId = nodeId;
         _wake = wake;
         _droppedRecords = droppedRecords;
-        _answers = new AnswerKeeper(TimeProvider.System, atStart);
+        _answers = new HealthTimes(TimeProvider.System, atStart);
 
         // A predecessor may have died in the middle of a write.
         _sequence = Volatile.Read(ref memory->Sequence) & ~1UL;

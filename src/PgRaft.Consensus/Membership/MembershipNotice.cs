@@ -29,7 +29,7 @@ internal enum NoticeKind : byte
     /// <summary>It is no member any more.</summary>
     Removed = 2,
 
-    /// <summary>It was a member before its data_dir was emptied. Its settings found nothing.
+    /// <summary>It was a member before its data_dir was emptied. initial_cluster is ignored.
     /// </summary>
     Forgotten = 3,
 }

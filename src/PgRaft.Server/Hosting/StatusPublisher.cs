@@ -13,7 +13,7 @@ internal sealed class StatusPublisher(
     IStatusSink sink, RequestCounters counters, AnswerTimes atStart)
 {
     private readonly Lock _lock = new();
-    private readonly AnswerKeeper _answers = new(TimeProvider.System, atStart);
+    private readonly HealthTimes _answers = new(TimeProvider.System, atStart);
     private IRaftNode? _node;
     private NodeStatus _last = new();
     private WorkerState _state = WorkerState.Starting;

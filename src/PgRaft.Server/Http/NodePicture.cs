@@ -1,5 +1,5 @@
 // The node at one moment, and what may be concluded from it: the same conclusions for every path,
-// so that no two of them contradict each other, and the same as in SQL (Hosting/Questions.cs).
+// so that no two of them contradict each other, and the same as in SQL (Hosting/HealthRules.cs).
 // Threading: immutable. Failure: none.
 using System.Globalization;
 
@@ -29,21 +29,21 @@ internal sealed record NodePicture(
     public long NowNs => Times.WrittenNs;
 
     /// <summary>Node id of the leader as far as it is known now; 0 = none.</summary>
-    public int LeaderId => Questions.LeaderId(Node, NowNs);
+    public int LeaderId => HealthRules.LeaderId(Node, NowNs);
 
-    public bool IsLeader => Questions.IsLeader(Node, NowNs);
+    public bool IsLeader => HealthRules.IsLeader(Node, NowNs);
 
     public bool IsFollower => Node.Role == NodeRole.Follower && LeaderId != 0;
 
     /// <summary>Whether a majority is there; null = this node cannot tell.</summary>
-    public bool? HasQuorum => Questions.HasQuorum(State, Node, NowNs);
+    public bool? HasQuorum => HealthRules.HasQuorum(State, Node, NowNs);
 
     /// <summary>Members that answered lately; null = this node does not ask all of them.</summary>
-    public int? LiveMembers => Questions.LiveMembers(State, Node, NowNs);
+    public int? LiveMembers => HealthRules.LiveMembers(State, Node, NowNs);
 
     /// <summary>Whether this node may act as the leader, for a failover manager; null = it is not
     /// certain that it may not.</summary>
-    public bool? MayAct => Questions.MayAct(State, Node, NowNs);
+    public bool? MayAct => HealthRules.MayAct(State, Node, NowNs);
 
     /// <summary>When role, term or leader last changed.</summary>
     public DateTimeOffset? Since => History.Count > 0 ? History[^1].At : null;

@@ -61,7 +61,7 @@ internal sealed class NodeReport(
         return new NodePicture(
             status.State, status.ErrorText, status.Node, status.Times)
         {
-            Meters = Questions.Answers(status.State) ? node?.Meters : null,
+            Meters = HealthRules.Answers(status.State) ? node?.Meters : null,
             History = node?.GetHistory() ?? [],
         };
     }

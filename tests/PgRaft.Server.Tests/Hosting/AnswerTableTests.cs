@@ -33,7 +33,7 @@ public sealed class AnswerTableTests
         string[] words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
         var state = Enum.Parse<WorkerState>(words[0], ignoreCase: true);
         var clock = new StillClock();
-        var keeper = new AnswerKeeper(clock, AtStart);
+        var keeper = new HealthTimes(clock, AtStart);
         var node = Node(words, clock.Ns + (WrittenAgoMs * 1_000_000L));
 
         var then = keeper.Note(state, node);
@@ -42,9 +42,9 @@ public sealed class AnswerTableTests
 
         Assert.Equal(
             [
-                $"{Word(Questions.HasQuorum(state, node, now.WrittenNs))} {words[7]}",
-                $"{Word(Questions.LiveMembers(state, node, now.WrittenNs))} {words[9]}",
-                $"{Word(Questions.MayAct(state, node, now.WrittenNs))} {words[11]}",
+                $"{Word(HealthRules.HasQuorum(state, node, now.WrittenNs))} {words[7]}",
+                $"{Word(HealthRules.LiveMembers(state, node, now.WrittenNs))} {words[9]}",
+                $"{Word(HealthRules.MayAct(state, node, now.WrittenNs))} {words[11]}",
             ],
             [$"{words[6]} {words[7]}", $"{words[8]} {words[9]}", $"{words[10]} {words[11]}"]);
         Assert.Equal(

@@ -11,7 +11,7 @@ using PgRaft.Consensus;
 
 namespace PgRaft.Server.Hosting;
 
-internal static class Questions
+internal static class HealthRules
 {
     /// <summary>Node id of the leader as far as it is known at a time; 0 = none.</summary>
     public static int LeaderId(NodeStatus node, long nowNs) =>

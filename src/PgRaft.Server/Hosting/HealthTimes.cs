@@ -25,7 +25,7 @@ internal readonly record struct AnswerTimes(
 
 /// <param name="clock">The clock of the ends, and the one on the wall.</param>
 /// <param name="atStart">Since when all answers have been unknown.</param>
-internal sealed class AnswerKeeper(TimeProvider clock, AnswerTimes atStart)
+internal sealed class HealthTimes(TimeProvider clock, AnswerTimes atStart)
 {
     private const long Unknown = -1;
     private Picture _last = new(WorkerState.Starting, new NodeStatus(), atStart);
@@ -55,7 +55,7 @@ internal sealed class AnswerKeeper(TimeProvider clock, AnswerTimes atStart)
     {
         long nowNs = next.Times.WrittenNs;
         long value = ask(last, last.Times.WrittenNs);
-        long leaderEnd = Questions.LeaderEndNs(last.Node);
+        long leaderEnd = HealthRules.LeaderEndNs(last.Node);
         long quorumEnd = last.Node.NoQuorumDeadlineNs;
         Span<long> ends = [Math.Min(leaderEnd, quorumEnd), Math.Max(leaderEnd, quorumEnd)];
         foreach (long end in ends)
@@ -69,14 +69,14 @@ internal sealed class AnswerKeeper(TimeProvider clock, AnswerTimes atStart)
     }
 
     private static long Quorum(Picture picture, long nowNs) =>
-        Number(Questions.HasQuorum(picture.State, picture.Node, nowNs));
+        Number(HealthRules.HasQuorum(picture.State, picture.Node, nowNs));
 
     private static long MayAct(Picture picture, long nowNs) =>
-        Number(Questions.MayAct(picture.State, picture.Node, nowNs));
+        Number(HealthRules.MayAct(picture.State, picture.Node, nowNs));
 
     // Others may be alive now, and as many as before.
     private static long Live(Picture picture, long nowNs) =>
-        Questions.LiveMembers(picture.State, picture.Node, nowNs) is null
+        HealthRules.LiveMembers(picture.State, picture.Node, nowNs) is null
             ? Unknown
             : picture.Node.LiveMembersSinceNs;
 
