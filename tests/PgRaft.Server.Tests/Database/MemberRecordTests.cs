@@ -19,8 +19,7 @@ public sealed class MemberRecordTests : IDisposable
     [Fact]
     public void A_file_of_this_format_is_read_and_written_as_it_was()
     {
-        string golden = System.IO.File.ReadAllText(Path.Combine(
-            AppContext.BaseDirectory, "../../../golden/database_v1.json")).Trim();
+        string golden = Golden("database_v1.json").Trim();
         System.IO.File.WriteAllText(File, golden);
 
         var record = MemberRecordFile.Read(_directory)!;
@@ -36,6 +35,22 @@ public sealed class MemberRecordTests : IDisposable
     }
 
     [Fact]
+    public void So_is_that_of_a_restarted_primary_and_its_timelines_are_written_for_the_shim()
+    {
+        string golden = Golden("database_restarted_v1.json").Trim();
+        System.IO.File.WriteAllText(File, golden);
+
+        var record = MemberRecordFile.Read(_directory)!;
+        record.Write(_directory);
+
+        Assert.Equal(4345298944UL, record.RestartedLsn);
+        Assert.Equal(golden, System.IO.File.ReadAllText(File));
+        Assert.Equal(
+            Golden("timelines_v1.txt"),
+            System.IO.File.ReadAllText(Path.Combine(_directory, "timelines")));
+    }
+
+    [Fact]
     public void A_damaged_file_is_never_taken_for_none()
     {
         System.IO.File.WriteAllText(File, "{\"system_id\":76");
@@ -45,4 +60,7 @@ public sealed class MemberRecordTests : IDisposable
         Assert.Equal(StatusCode.IoError, error.Code);
         Assert.Contains(File, error.Message, StringComparison.Ordinal);
     }
+
+    private static string Golden(string name) => System.IO.File.ReadAllText(
+        Path.Combine(AppContext.BaseDirectory, "../../../golden", name));
 }
