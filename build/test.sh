@@ -10,7 +10,7 @@
 # (xunit's wildcards), one after the other.
 #
 # There are two lanes.  Tiers with timers run one after the other, and mostly wait.  Builds and the
-# other tiers take the processor time that those leave.  With --long nothing runs beside anything.
+# other tiers take the processor time that those leave, and at the end both lanes.  With --long nothing runs beside anything.
 #
 # The last line is `N passed, N failed, N skipped`.  Ends non-zero when a test failed, a tier broke, or
 # nothing ran.
@@ -20,6 +20,9 @@
 . "$PGRAFT_ROOT/build/test-results.sh"
 
 readonly CONFIGURATION=Release
+
+# Analyzers double the time of a build.  The tier `verify` runs them.
+export RunAnalyzers=false
 
 # A test is named when it has run for so long.  If it hangs, its tier ends after limit_of_tier.
 readonly SLOW_TEST_SECONDS=300
@@ -74,10 +77,9 @@ once()
     ) 9>"$scratch/$name.lock"
 }
 
-# The analyzers have seen these sources.
 stage_release()
 {
-    once "stage-$1" nice env RunAnalyzers=false "$PGRAFT_ROOT/build/stage-$1.sh"
+    once "stage-$1" nice "$PGRAFT_ROOT/build/stage-$1.sh"
 }
 
 # Gets what a tier needs besides its own project.  Those with real servers share one private PostgreSQL.
@@ -111,7 +113,7 @@ build_tests()
     [ ${#projects[@]} -le 2 ] || projects=(PgRaft.sln)
     for project in ${projects[@]+"${projects[@]}"}; do
         say "== building $project"
-        dotnet build "$PGRAFT_ROOT/$project" -c "$CONFIGURATION" --nologo -v quiet \
+        DOTNET_TieredPGO=0 dotnet build "$PGRAFT_ROOT/$project" -c "$CONFIGURATION" --nologo -v quiet \
             >"$RESULTS/building.log" 2>&1 || { cat "$RESULTS/building.log" >&2 && return 1; }
     done
     say "== built: $SECONDS s"
@@ -213,6 +215,14 @@ runs_in_background()
     [ "$set_of_tests" != long ] && is_among "$1" "${BACKGROUND_TIERS[@]}"
 }
 
+# Unless the other lane has begun it.
+run_background_tier()
+{
+    if runs_in_background "$1" && mkdir "$scratch/$1.begun" 2>/dev/null; then
+        run_tier "$1"
+    fi
+}
+
 # First what the other lane will wait for.  A failure there is told by the tier.
 run_background_lane()
 {
@@ -221,7 +231,7 @@ run_background_lane()
         prepare_tier "$tier" || :
     done
     for tier in "${tiers[@]}"; do
-        ! runs_in_background "$tier" || run_tier "$tier"
+        run_background_tier "$tier"
     done
 }
 
@@ -235,6 +245,9 @@ run_lanes()
     [ "$set_of_tests" != long ] || wait
     for tier in "${tiers[@]}"; do
         runs_in_background "$tier" || run_tier "$tier"
+    done
+    for tier in $(printf '%s\n' "${tiers[@]}" | tac); do
+        run_background_tier "$tier"
     done
     wait
     background=

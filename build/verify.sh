@@ -277,9 +277,10 @@ check_test_lists()
     return "$bad"
 }
 
+# With the analyzers, which the builds for tests leave out.
 check_format()
 {
-    dotnet format PgRaft.sln --verify-no-changes --severity warn --exclude tests/abi
+    RunAnalyzers=true dotnet format PgRaft.sln --verify-no-changes --severity warn --exclude tests/abi
 }
 
 run_check()

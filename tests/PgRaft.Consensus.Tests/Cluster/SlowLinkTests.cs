@@ -10,6 +10,7 @@ using Xunit;
 
 namespace PgRaft.Consensus.Tests.Cluster;
 
+[Trait("Category", "slow")]
 public sealed class SlowLinkTests
 {
     private const int ElectionTimeoutMs = 400;

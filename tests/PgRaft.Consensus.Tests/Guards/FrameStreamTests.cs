@@ -7,6 +7,7 @@ using Xunit;
 
 namespace PgRaft.Consensus.Tests.Guards;
 
+[Trait("Category", "slow")]
 public sealed class FrameStreamTests
 {
     // Several frames in one read, and one frame in several.

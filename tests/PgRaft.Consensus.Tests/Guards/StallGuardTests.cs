@@ -12,6 +12,7 @@ using Xunit;
 
 namespace PgRaft.Consensus.Tests.Guards;
 
+[Trait("Category", "slow")]
 public sealed class StallGuardTests
 {
     // What a busy machine may add to a time that is measured, ms.

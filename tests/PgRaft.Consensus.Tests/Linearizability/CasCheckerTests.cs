@@ -5,6 +5,7 @@ using Xunit;
 
 namespace PgRaft.Consensus.Tests.Linearizability;
 
+[Trait("Category", "slow")]
 public sealed class CasCheckerTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(20);

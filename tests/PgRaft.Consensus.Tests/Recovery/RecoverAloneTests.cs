@@ -15,6 +15,7 @@ using Xunit;
 namespace PgRaft.Consensus.Tests.Recovery;
 
 [Collection(FaultCollection.Name)]
+[Trait("Category", "slow")]
 public sealed class RecoverAloneTests
 {
     private const int MaxSteps = 400;

@@ -13,6 +13,7 @@ using Xunit;
 namespace PgRaft.Consensus.Tests.Recovery;
 
 [Collection(FaultCollection.Name)]
+[Trait("Category", "slow")]
 public sealed class RestoreTests : IDisposable
 {
     private const int MaxSteps = 400;

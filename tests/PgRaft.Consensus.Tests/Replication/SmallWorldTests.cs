@@ -6,6 +6,7 @@ using Xunit;
 
 namespace PgRaft.Consensus.Tests.Replicators;
 
+[Trait("Category", "slow")]
 public sealed class SmallWorldTests
 {
     private static readonly int Deeper = int.Parse(

@@ -6,6 +6,7 @@ using Xunit;
 
 namespace PgRaft.Consensus.Tests.Storage;
 
+[Trait("Category", "slow")]
 public class LogPowerFailureTests
 {
     private const int MaxSteps = 2000;

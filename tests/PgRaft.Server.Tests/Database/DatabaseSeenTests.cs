@@ -40,24 +40,26 @@ public sealed class DatabaseSeenTests
     }
 
     // As Patroni answers them.
-    [Theory]
-    [InlineData("/primary", 200, 503)]
-    [InlineData("/master", 200, 503)]
-    [InlineData("/read-write", 200, 503)]
-    [InlineData("/leader", 200, 503)]
-    [InlineData("/replica", 503, 200)]
-    [InlineData("/replica?lag=1MB", 503, 200)]
-    [InlineData("/replica?lag=100", 503, 503)]
-    [InlineData("/replica?lag=much", 503, 503)]
-    [InlineData("/synchronous", 503, 200)]
-    [InlineData("/asynchronous", 503, 503)]
-    [InlineData("/read-only", 200, 200)]
-    [InlineData("/health", 200, 200)]
-    [InlineData("/readiness", 200, 200)]
-    [InlineData("/liveness", 200, 200)]
-    public async Task Balancers_find_the_server_that_they_ask_for(
-        string path, int onPrimary, int onStandby)
+    [Fact]
+    public async Task Balancers_find_the_server_that_they_ask_for()
     {
+        (string Path, int OnPrimary, int OnStandby)[] answers =
+        [
+            ("/primary", 200, 503),
+            ("/master", 200, 503),
+            ("/read-write", 200, 503),
+            ("/leader", 200, 503),
+            ("/replica", 503, 200),
+            ("/replica?lag=1MB", 503, 200),
+            ("/replica?lag=100", 503, 503),
+            ("/replica?lag=much", 503, 503),
+            ("/synchronous", 503, 200),
+            ("/asynchronous", 503, 503),
+            ("/read-only", 200, 200),
+            ("/health", 200, 200),
+            ("/readiness", 200, 200),
+            ("/liveness", 200, 200),
+        ];
         var servers = new FakeServers();
         await using var cluster = await FailoverTests.StartAsync(servers);
         servers[2].ReplayedBehind = 300;
@@ -65,8 +67,12 @@ public sealed class DatabaseSeenTests
             () => HttpHost.GetAsync(cluster.HttpPort(2), "/status.json"),
             answer => LagIn(answer.Body) == 300, "the lag is seen");
 
-        Assert.Equal(onPrimary, (await HttpHost.GetAsync(cluster.HttpPort(1), path)).Status);
-        Assert.Equal(onStandby, (await HttpHost.GetAsync(cluster.HttpPort(2), path)).Status);
+        foreach (var expected in answers)
+        {
+            var onPrimary = await HttpHost.GetAsync(cluster.HttpPort(1), expected.Path);
+            var onStandby = await HttpHost.GetAsync(cluster.HttpPort(2), expected.Path);
+            Assert.Equal(expected, (expected.Path, onPrimary.Status, onStandby.Status));
+        }
     }
 
     [Fact]
