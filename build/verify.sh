@@ -19,7 +19,7 @@ readonly MAX_FILE_LINES=500
 readonly MAX_LINE_COLUMNS=100
 
 readonly CHECKS=(layering shim_layering banned versions function_length median_length file_length line_length
-    test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations test_lists format)
+    test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations test_lists analyzers format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
 # directories (after --).
@@ -277,10 +277,19 @@ check_test_lists()
     return "$bad"
 }
 
-# With the analyzers, which the builds for tests leave out.
+# Builds for tests leave them out, and `dotnet format` does not run the SDK's.
+check_analyzers()
+{
+    RunAnalyzers=true DOTNET_TieredPGO=0 dotnet build PgRaft.sln -c Release --nologo -v quiet \
+        --artifacts-path "$PGRAFT_ROOT/artifacts/analyzed"
+}
+
+# What a build does not check: line ends, the order of usings, and names.
 check_format()
 {
-    RunAnalyzers=true dotnet format PgRaft.sln --verify-no-changes --severity warn --exclude tests/abi
+    dotnet format whitespace --folder --verify-no-changes --include src/ tests/ --exclude tests/abi '**/obj/' &&
+        DOTNET_TieredPGO=0 RunAnalyzers=true dotnet format style PgRaft.sln --verify-no-changes --severity warn \
+            --diagnostics IDE1006 --exclude tests/abi
 }
 
 run_check()

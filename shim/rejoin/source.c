@@ -243,7 +243,9 @@ is_primary(PgraftSource *source, bool may_be_later, char **difference)
 	if (found->epoch > expected.epoch && may_be_later)
 		return true;
 	*difference = pgraft_compare_identity(found, &expected);
-	if (*difference == NULL && found->epoch < Max(expected.epoch, 1))
+
+	/* The primary of another epoch may have begun another timeline that looks the same. */
+	if (*difference == NULL && (found->epoch == 0 || found->epoch != expected.epoch))
 		*difference = psprintf("pgraft has not made it the primary of epoch " UINT64_FORMAT, expected.epoch);
 	return *difference == NULL;
 }

@@ -108,8 +108,15 @@ internal sealed class Joining(Roles roles, Draining draining)
                 registered, Math.Max(turn.Server.EndLsn, turn.Server.NeededLsn));
         }
 
-        return new MemberOrder.Save(
-            record with { Following = registered.Timelines, RestartedLsn = 0 });
+        // An abandoned timeline of which it has no WAL may look just like the one that it gets now.
+        ulong endLsn = turn.Server.EndLsn;
+        return new MemberOrder.Save(record with
+        {
+            History = [.. record.History.Where(
+                t => t.StartLsn < endLsn || registered.Timelines.Contains(t))],
+            Following = registered.Timelines,
+            RestartedLsn = 0,
+        });
     }
 
     private Move Restart(in Turn turn, JoinKind how)

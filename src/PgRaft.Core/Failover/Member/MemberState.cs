@@ -246,10 +246,14 @@ public sealed class MemberState
     {
         var (state, record) = (turn.State, turn.Record);
 
-        // One that was promoted by hand has its own timeline, whatever its number.
+        // One that was promoted by hand has its own timeline, whatever its number. Those before it
+        // are the ones that it has followed, and may have commits that it has confirmed.
         if (turn.IsPrimary && state.Primary != _selfId && record.Following.Count > 0)
         {
-            return new MemberOrder.Save(record with { Following = [] });
+            var before = turn.Server.Timelines.SkipLast(1);
+            var followed = record.Following.Where(t => before.Contains(t with { Origin = 0 }));
+            return new MemberOrder.Save(
+                record with { History = [.. record.History.Union(followed)], Following = [] });
         }
 
         // Restored data may begin one just where the member remembers another.

@@ -20,6 +20,7 @@ public sealed class AdministrationScenarios
         cluster.Configure(SyncMode.Strict, standbys);
 
         Assert.False(cluster.WritesWithin(20_000));
+        Assert.Equal((1, standbys), (cluster.State!.Epoch, cluster.State.Quorums[^1].Needed));
 
         Array.ForEach(cutOff, id => cluster[id].Server.IsDeaf = false);
 
@@ -78,10 +79,14 @@ public sealed class AdministrationScenarios
     {
         var cluster = new SimulatedCluster(seed: 4);
         cluster[3].Server.IsDelayed = true;
-
+        cluster[3].StopWorker();
         cluster[3].Server.Promote();
+        cluster.Run(10_000);
+
+        cluster[3].StartWorker();
         cluster.Run(60_000);
 
+        Assert.Equal(MemberPhase.LeftAlone, cluster[3].Member!.Phase);
         Assert.Contains("delayed or paused", cluster.Row(3).Note, StringComparison.Ordinal);
         Assert.Null(cluster[3].Server.Replaced);
     }

@@ -81,6 +81,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     public void PutBack(DiskSnapshot snapshot, bool isNoticed)
     {
         (Wal, _isStandby, _role) = snapshot;
+        OldestLsn = 0;
         (_isStandby, IsRestored) = (_isStandby || isNoticed, IsRestored || isNoticed);
         cluster.Invariants.OnDataDestroyed();
     }
@@ -143,7 +144,10 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         if (Role == ServerRole.Standby)
         {
             Disconnect();
-            (Wal, _isStandby) = (Wal.On(Wal.Timeline + 1), false);
+
+            // A timeline with WAL in the archive has its history file there.
+            int timeline = Math.Max(Wal.Timeline, cluster.Archive.Timeline) + 1;
+            (Wal, _isStandby) = (Wal.On(timeline), false);
             BeginWriting();
         }
     });
@@ -345,24 +349,21 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         var source = cluster.Nodes.FirstOrDefault(n => n != node
             && SimulatedCluster.CanReach(node, n)
             && n.Server.Role == ServerRole.Primary && n.Server._role.Upstream == n.Id
-            && n.Server._role.Epoch >= order.Epoch)?.Server;
+            && n.Server._role.Epoch == order.Epoch)?.Server;
         if (source is null && tries < MostRejoinTries)
         {
             Later(1000, 1000, () => Rejoin(tries + 1));
             return;
         }
 
-        // The shim checks that the source has the timeline that the member was told of.
-        if (source is not null && source.Wal.Timelines.Contains(order.Next!.History[^1] with
-        {
-            Origin = 0,
-        }))
+        // The shim checks that the source is on the timeline that the member was told of.
+        if (source?.Wal.Timelines[^1] == order.Next!.History[^1] with { Origin = 0 })
         {
             Invariants.Require(
                 order.How == JoinKind.Clone
                     || source.Wal.Contains(Wal.UpTo(Wal.ForkWith(source.Wal))),
                 "a rewind leaves diverged data");
-            (Wal, Replaced) = (source.Wal, order.How);
+            (Wal, Replaced, OldestLsn) = (source.Wal, order.How, 0);
             node.Save(order.Next);
         }
 

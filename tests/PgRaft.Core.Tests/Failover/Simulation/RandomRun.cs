@@ -43,7 +43,7 @@ internal sealed class RandomRun
             ("stall the disk", n => n.Server.StalledSinceMs ??= _clock.NowMs),
             ("promote by hand", n => n.Server.Promote()),
             ("put back", n => PutBack(n, isNoticed: true)),
-            ("remove old WAL", n => n.Server.OldestLsn = _cluster.Primary.Server.Wal.EndLsn - 50),
+            ("remove old WAL", n => n.Server.OldestLsn = n.Server.Wal.EndLsn - 50),
             ("fall behind with archiving", n => n.Server.Unarchived = 3),
             ("depose the leader", _ => _cluster.Raft.Depose(_clock.Between(1, 4000))),
             ("switch over", n => Order(o => o.SwitchOver(_clock.Chance(50) ? 0 : n.Id))),

@@ -18,12 +18,15 @@ public sealed class RandomRunTests
 
     [Theory]
     [InlineData(44)]
+    [InlineData(69)]
     [InlineData(98)]
     [InlineData(131)]
     [InlineData(247)]
     [InlineData(251)]
     [InlineData(279)]
     [InlineData(370)]
+    [InlineData(200300)]
+    [InlineData(226110)]
     public void A_seed_that_found_a_fault_violates_nothing(int seed) =>
         Assert.True(RandomRun.Run(seed) > 0);
 
