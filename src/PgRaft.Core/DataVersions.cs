@@ -4,6 +4,7 @@
 //   1  the first; read, no longer written
 //   2  requests with an id, compare-and-set
 //   3  the failover state of a managed database
+//   4  further sections in that state
 //
 // The rule that makes rolling upgrades work: a member reads all versions from OldestRead to Newest,
 // the leader writes the newest that every member reads, and a snapshot is written in the version of
@@ -25,10 +26,13 @@ public static class DataVersions
     public const int OldestWritten = 2;
 
     /// <summary>Newest version that is read and written.</summary>
-    public const int Newest = 3 + Ahead;
+    public const int Newest = 4 + Ahead;
 
     /// <summary>The first that has the failover state.</summary>
     public const int WithFailover = 3;
+
+    /// <summary>The first in which that state has sections.</summary>
+    public const int WithFailoverSections = 4;
 
 #if PGRAFT_NEXT_VERSION
     // A build that stands for the next release in tests of upgrades (tests/PgRaft.Upgrade.Tests).

@@ -139,6 +139,17 @@ public class GoldenTests
     }
 
     [Fact]
+    public void A_failover_state_with_sections_keeps_its_format()
+    {
+        byte[] bytes = Golden("failover_v4");
+        Assert.Equal(CommandDecodeStatus.Ok, Command.TryDecode(bytes, out var command));
+        Assert.True(FailoverStateFormat.TryDecode(command.Value, out var state));
+        Assert.Equal([new(3, 0x2000028), new Resumption(7, 0x30001d0)], state.Resumptions);
+        AssertGolden("failover_v4", CommandEncoder.Failover(state, 4));
+        AssertGolden("failover_v3", CommandEncoder.Failover(state, 3));
+    }
+
+    [Fact]
     public void Snapshot_with_failover_state()
     {
         var restored = Machines.Restored(Golden("snapshot_v3"));

@@ -76,7 +76,7 @@ public sealed class MixedClusterTests : ServerTest
         var cluster = await MixedAsync();
         var leader = await LedByAsync(cluster, 2);
         await FoundAsync(
-            leader, "data version", "3|notice|an older one is still in use: node 1: reads 3");
+            leader, "data version", "4|notice|an older one is still in use: node 1: reads 4");
         await leader.PutAsync("while", "mixed");
         await cluster.AgreedStateAsync();
 
@@ -86,7 +86,7 @@ public sealed class MixedClusterTests : ServerTest
         await MoveAsync(cluster[3], Releases.Next);
         await MoveAsync(cluster[Old], Releases.Next);
         leader = await cluster.LeaderAsync();
-        await FoundAsync(leader, "data version", "4||");
+        await FoundAsync(leader, "data version", "5||");
         await leader.PutAsync("when", "all are new");
         await cluster.AgreedStateAsync();
 

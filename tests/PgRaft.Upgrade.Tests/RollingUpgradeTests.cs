@@ -60,7 +60,7 @@ public sealed class RollingUpgradeTests : ServerTest
 
         var last = await cluster.LeaderAsync();
         Assert.Equal(
-            ["data version|4|", "extension|1.3|", "versions|1.3|"],
+            ["data version|5|", "extension|1.3|", "versions|1.3|"],
             await Poll.UntilAsync(
                 "the upgrade shows as finished", () => last.RowsAsync(steps.Check),
                 rows => rows.All(row => row.EndsWith('|')), Patience));

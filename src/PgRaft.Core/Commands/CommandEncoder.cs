@@ -122,7 +122,7 @@ public static class CommandEncoder
     public static byte[] Failover(FailoverState next, int version)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(version, DataVersions.WithFailover);
-        byte[] state = FailoverStateFormat.Encode(next);
+        byte[] state = FailoverStateFormat.Encode(next, version);
         var body = Begin(CommandType.Failover, default, version, state.Length, out byte[] command);
         state.CopyTo(body);
         return command;

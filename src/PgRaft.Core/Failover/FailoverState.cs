@@ -35,11 +35,20 @@ public enum SyncMode
     Strict,
 }
 
+/// <summary>A restarted primary was appointed again on its timeline, before every standby was
+/// compared with it. If it had lost WAL, one of them can have other WAL from there on.</summary>
+/// <param name="Epoch">In which it was appointed.</param>
+/// <param name="Lsn">Where its WAL ended at its start.</param>
+public readonly record struct Resumption(long Epoch, ulong Lsn);
+
 /// <summary>The replicated state of a managed database.</summary>
 public sealed record FailoverState
 {
     /// <summary>Quorums that can be in force at once; beyond, the present one stays.</summary>
     public const int MostQuorums = 8;
+
+    /// <summary>Beyond so many resumptions the oldest is forgotten.</summary>
+    public const int MostResumptions = 32;
 
     /// <summary>For <see cref="PausedUntilMs"/> while management is switched off on the primary:
     /// the last moment of the year 9999.</summary>
@@ -92,6 +101,22 @@ public sealed record FailoverState
     /// 0 = not paused.</summary>
     public long PausedUntilMs { get; init; }
 
+    /// <summary>Oldest first.</summary>
+    public IReadOnlyList<Resumption> Resumptions { get; init; } = [];
+
+    /// <summary>From where a server's WAL only looks like the cluster's, because a primary has
+    /// resumed there since the server was last compared; 0 = from nowhere.</summary>
+    public ulong ResumedWithin(long comparedEpoch, TimelineHistory server, ulong endLsn)
+    {
+        ulong lsn = ulong.MaxValue;
+        for (int i = Resumptions.Count - 1; i >= 0 && Resumptions[i].Epoch > comparedEpoch; i--)
+        {
+            lsn = Math.Min(lsn, Resumptions[i].Lsn);
+        }
+
+        return lsn < History.AgreesUpTo(server, endLsn) ? lsn : 0;
+    }
+
     /// <summary>Whether some members have, between them, every commit that was answered. The last
     /// primary alone does: all quorums before its own were covered when it was appointed.</summary>
     public bool IsCoveredBy(IReadOnlyCollection<int> members) => Mode == SyncMode.Async
@@ -114,6 +139,12 @@ public sealed record FailoverState
             Primary = next.Primary,
             Next = next,
         };
+
+    /// <summary>With a resumption in the present epoch.</summary>
+    public FailoverState Resumed(ulong lsn) => this with
+    {
+        Resumptions = [.. Resumptions.TakeLast(MostResumptions - 1), new Resumption(Epoch, lsn)],
+    };
 
     /// <summary>After the appointed server has registered its timeline.</summary>
     public FailoverState Registered(long epoch, TimelineHistory line) =>

@@ -3,14 +3,15 @@
 //   state     i64 revision | i64 epoch | u8 phase | u16 primary | u16 successor | u64 system_id
 //             | u8 mode | u8 needed_standbys | i32 failover_after_ms | i64 max_lag_bytes
 //             | i64 paused_until_ms | u16 timeline_count | timeline… | u8 quorum_count
-//             | quorum… | u8 next_count | quorum…
+//             | quorum… | u8 next_count | quorum… | section…
 //   timeline  i32 number | i64 origin | u64 start_lsn
 //   quorum    u16 primary | u8 needed | u8 standby_count | u16 standby…
+//   section   u8 1 | u8 count | (i64 epoch | u64 lsn)…                               resumptions
 //
+// Sections exist since data version 4, in ascending order. An empty one is left out, so a state
+// without any has the same bytes and the same hash in every version.
 // All integers little-endian. Another field needs a new data version (DataVersions).
 // Threading: pure. Failure: what is no state is not decoded; it may come from a peer or a disk.
-using System.Buffers;
-using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 
 namespace PgRaft.Core.Failover;
@@ -27,10 +28,12 @@ public static class FailoverStateFormat
     /// <summary>Standbys in one quorum.</summary>
     public const int MostStandbys = 64;
 
-    /// <summary>Encodes a state.</summary>
+    private const byte ResumptionsSection = 1;
+
+    /// <summary>Encodes a state, without what a data version cannot hold.</summary>
     /// <exception cref="ArgumentOutOfRangeException">It has more timelines, quorums or standbys
     /// than any can have.</exception>
-    public static byte[] Encode(FailoverState state)
+    public static byte[] Encode(FailoverState state, int version = DataVersions.Newest)
     {
         ArgumentNullException.ThrowIfNull(state);
         var bytes = new ByteWriter();
@@ -57,6 +60,11 @@ public static class FailoverStateFormat
 
         Write(bytes, state.Quorums);
         Write(bytes, state.Next is { } next ? [next] : []);
+        if (version >= DataVersions.WithFailoverSections)
+        {
+            WriteSections(bytes, state);
+        }
+
         return bytes.ToArray();
     }
 
@@ -81,6 +89,7 @@ public static class FailoverStateFormat
             History = ReadHistory(ref reader),
             Quorums = ReadQuorums(ref reader, 1, FailoverState.MostQuorums + 1),
             Next = ReadQuorums(ref reader, 0, 1).FirstOrDefault(),
+            Resumptions = reader.Skips(ResumptionsSection) ? ReadResumptions(ref reader) : [],
         };
         if (!reader.IsWhole)
         {
@@ -104,6 +113,32 @@ public static class FailoverStateFormat
                 bytes.UInt16(standby);
             }
         }
+    }
+
+    private static void WriteSections(ByteWriter bytes, FailoverState state)
+    {
+        if (state.Resumptions.Count > 0)
+        {
+            bytes.Byte(ResumptionsSection);
+            bytes.Byte(state.Resumptions.Count);
+            foreach (var (epoch, lsn) in state.Resumptions)
+            {
+                bytes.Int64(epoch);
+                bytes.Int64((long)lsn);
+            }
+        }
+    }
+
+    private static Resumption[] ReadResumptions(ref ByteReader reader)
+    {
+        var all = new Resumption[reader.Byte(FailoverState.MostResumptions)];
+        reader.Require(all.Length > 0);
+        for (int i = 0; i < all.Length; i++)
+        {
+            all[i] = new Resumption(reader.Int64(1), (ulong)reader.Int64(long.MinValue));
+        }
+
+        return all;
     }
 
     private static TimelineHistory ReadHistory(ref ByteReader reader)
@@ -141,93 +176,5 @@ public static class FailoverStateFormat
         }
 
         return quorums;
-    }
-
-    private sealed class ByteWriter
-    {
-        private readonly ArrayBufferWriter<byte> _bytes = new(256);
-
-        public byte[] ToArray() => _bytes.WrittenSpan.ToArray();
-
-        public void Byte(int value) => _bytes.Write([checked((byte)value)]);
-
-        public void UInt16(int value)
-        {
-            BinaryPrimitives.WriteUInt16LittleEndian(
-                _bytes.GetSpan(sizeof(ushort)), checked((ushort)value));
-            _bytes.Advance(sizeof(ushort));
-        }
-
-        public void Int32(int value)
-        {
-            BinaryPrimitives.WriteInt32LittleEndian(_bytes.GetSpan(sizeof(int)), value);
-            _bytes.Advance(sizeof(int));
-        }
-
-        public void Int64(long value)
-        {
-            BinaryPrimitives.WriteInt64LittleEndian(_bytes.GetSpan(sizeof(long)), value);
-            _bytes.Advance(sizeof(long));
-        }
-    }
-
-    /// <summary>Gives the least value once something was wrong.</summary>
-    private ref struct ByteReader(ReadOnlySpan<byte> bytes)
-    {
-        private ReadOnlySpan<byte> _rest = bytes;
-
-        public bool HasFailed { get; private set; }
-
-        public readonly bool IsWhole => !HasFailed && _rest.IsEmpty;
-
-        public void Require(bool condition) => HasFailed |= !condition;
-
-        public byte Byte(byte most)
-        {
-            var bytes = Take(sizeof(byte));
-            byte value = bytes.IsEmpty ? (byte)0 : bytes[0];
-            Require(value <= most);
-            return HasFailed ? (byte)0 : value;
-        }
-
-        public int UInt16(int least)
-        {
-            var bytes = Take(sizeof(ushort));
-            return (int)Checked(
-                bytes.IsEmpty ? 0 : BinaryPrimitives.ReadUInt16LittleEndian(bytes), least);
-        }
-
-        public int Int32(int least)
-        {
-            var bytes = Take(sizeof(int));
-            return (int)Checked(
-                bytes.IsEmpty ? 0 : BinaryPrimitives.ReadInt32LittleEndian(bytes), least);
-        }
-
-        public long Int64(long least)
-        {
-            var bytes = Take(sizeof(long));
-            return Checked(
-                bytes.IsEmpty ? 0 : BinaryPrimitives.ReadInt64LittleEndian(bytes), least);
-        }
-
-        private long Checked(long value, long least)
-        {
-            Require(value >= least);
-            return HasFailed ? least : value;
-        }
-
-        private ReadOnlySpan<byte> Take(int count)
-        {
-            Require(_rest.Length >= count);
-            if (HasFailed)
-            {
-                return [];
-            }
-
-            var taken = _rest[..count];
-            _rest = _rest[count..];
-            return taken;
-        }
     }
 }

@@ -111,7 +111,8 @@ public sealed record ServerObservation
     /// <summary>The end of its WAL.</summary>
     public required ulong EndLsn { get; init; }
 
-    /// <summary>See <see cref="MemberRecord.RestartedLsn"/>.</summary>
+    /// <summary>Where a primary, this one or another, has started again within its WAL: what
+    /// follows may not be the cluster's. 0 = nowhere.</summary>
     public ulong RestartedLsn { get; init; }
 
     /// <summary>How far a standby that streams no WAL has replayed; 0 = it streams, or is none.

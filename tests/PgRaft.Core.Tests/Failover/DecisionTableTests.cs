@@ -99,6 +99,8 @@ public sealed class DecisionTableTests
             }),
         ["running: has restarted as a primary with less WAL than the cluster has of that timeline"]
             = Of(AfterFailover, Rewound(neededLsn: 0) with { RestartedLsn = 40 }),
+        ["running: has more WAL than a restarted primary has continued with"]
+            = Of(Running, Standby() with { RestartedLsn = 40 }),
         ["running: was copied or rewound, and needs WAL that is not in the cluster's history"]
             = Of(AfterFailover, Rewound(neededLsn: 70)),
     };

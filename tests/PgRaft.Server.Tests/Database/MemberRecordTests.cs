@@ -43,7 +43,7 @@ public sealed class MemberRecordTests : IDisposable
         var record = MemberRecordFile.Read(_directory)!;
         record.Write(_directory);
 
-        Assert.Equal(4345298944UL, record.RestartedLsn);
+        Assert.Equal((4345298944UL, 8L), (record.RestartedLsn, record.ComparedEpoch));
         Assert.Equal(golden, System.IO.File.ReadAllText(File));
         Assert.Equal(
             Golden("timelines_v1.txt"),

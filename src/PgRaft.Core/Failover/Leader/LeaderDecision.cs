@@ -105,6 +105,15 @@ public static class LeaderDecision
             && Covers(state, seen, heard);
     }
 
+    /// <summary>Where the server that has just been appointed continues its timeline, if a standby
+    /// may have more of it; else null.</summary>
+    public static ulong? ResumesAt(FailoverState appointed, LeaderObservations seen) =>
+        seen.Members.FirstOrDefault(m => m.NodeId == appointed.Primary) is
+        { IsRestarted: true, Report.AgreedLsn: var lsn }
+        && seen.Members.Any(m => m.Report?.Epoch != appointed.Epoch || m.Report?.AgreedLsn > lsn)
+            ? lsn
+            : null;
+
     private static LeaderAction End(string reason) => new(LeaderStep.EndEpoch, Reason: reason);
 
     private static LeaderAction Wait(string reason) => new(LeaderStep.Wait, Reason: reason);

@@ -180,8 +180,12 @@ public sealed class LeaderState
         }
 
         var seen = Observe(state, cluster, nowMs);
-        return _acceptedLoss?.Next(state, seen, Reports, _stateSinceMs)
+        var order = _acceptedLoss?.Next(state, seen, Reports, _stateSinceMs)
             ?? OrderOf(LeaderDecision.Next(state, seen), state, cluster, nowMs);
+        return order.Proposal is { Phase: EpochPhase.Promoting } appointed
+            && LeaderDecision.ResumesAt(appointed, seen) is { } lsn
+            ? order with { Proposal = appointed.Resumed(lsn) }
+            : order;
     }
 
     private LeaderOrder OrderOf(

@@ -96,7 +96,8 @@ internal sealed class Joining(Roles roles, Draining draining)
     private MemberOrder? RememberTimelines(in Turn turn)
     {
         var (registered, record) = (turn.State.History, turn.Record);
-        if (record.Following.SequenceEqual(registered.Timelines) && record.RestartedLsn == 0)
+        if (record.Following.SequenceEqual(registered.Timelines) && record.RestartedLsn == 0
+            && turn.IsCompared)
         {
             return null;
         }
@@ -116,6 +117,7 @@ internal sealed class Joining(Roles roles, Draining draining)
                 t => t.StartLsn < endLsn || registered.Timelines.Contains(t))],
             Following = registered.Timelines,
             RestartedLsn = 0,
+            ComparedEpoch = turn.State.Epoch,
         });
     }
 
@@ -139,10 +141,13 @@ internal sealed class Joining(Roles roles, Draining draining)
             return wait;
         }
 
-        var registered = state.History.Timelines;
-        var next = how == JoinKind.Follow
-            ? null
-            : turn.Record with { History = registered, Following = [], RestartedLsn = 0 };
+        var next = how == JoinKind.Follow ? null : turn.Record with
+        {
+            History = state.History.Timelines,
+            Following = [],
+            RestartedLsn = 0,
+            ComparedEpoch = state.Epoch,
+        };
         return Busy(new MemberOrder.Restart(how, state.Epoch, state.Primary, next)) with
         {
             WantsToRejoin = next is not null,

@@ -11,6 +11,7 @@
 //              has diverged                                            rewinds it
 //              has diverged on a timeline whose number is used twice   clones the primary
 //              has restarted as a primary with less WAL than others    clones the primary
+//              has more WAL than a restarted primary resumed with      clones the primary
 //              was copied or rewound, and needs WAL beside the line    clones the primary
 //
 // The comparison comes before the server connects: one that has diverged would be taken for one

@@ -26,6 +26,9 @@ public sealed record MemberRecord
     /// timeline.</summary>
     public ulong RestartedLsn { get; init; }
 
+    /// <summary>The last epoch in which its WAL was found to be a part of the primary's.</summary>
+    public long ComparedEpoch { get; init; }
+
     /// <summary>The timelines that its data went through as a member. Others were begun by hand.
     /// </summary>
     [JsonPropertyName("line")]

@@ -167,6 +167,7 @@ public sealed class MemberState
             var first = new MemberRecord
             {
                 SystemId = state.SystemId,
+                ComparedEpoch = state.Epoch,
                 History = state.History.Timelines,
             };
             return new Move(MemberPhase.Starting, new MemberOrder.Save(first));
@@ -175,7 +176,9 @@ public sealed class MemberState
         var turn = new Turn(
             state, server, record, MemberReport.HistoryOf(_selfId, server, record), Answer,
             input.Settings.ConnInfo, nowMs);
-        return Remember(turn) is { } order ? _move with { Order = order } : Decide(turn, input);
+        return Remember(turn) is { } order
+            ? _move with { Order = order }
+            : Decide(turn, input) with { HasForeignWal = turn.HasForeignWal };
     }
 
     // A server that was never one of the cluster's may hold anything.
@@ -301,7 +304,7 @@ public sealed class MemberState
                 : 0,
             History = turn.History,
             EndLsn = server.EndLsn,
-            RestartedLsn = record.RestartedLsn,
+            RestartedLsn = turn.RestartedLsn,
             StoppedAtLsn = server.IsReceiving ? 0 : server.ReplayedLsn,
             NeededLsn = server.NeededLsn,
             PrimaryTimeline = Answer.PrimaryTimeline,
@@ -374,7 +377,7 @@ public sealed class MemberState
         // Beyond these a primary has no commit, and no WAL that is known to be the cluster's.
         ulong lsn = state.History.AgreesUpTo(history, server.EndLsn);
         lsn = _draining.DrainedLsn == 0 ? lsn : Math.Min(lsn, _draining.DrainedLsn);
-        lsn = record.RestartedLsn == 0 ? lsn : Math.Min(lsn, record.RestartedLsn);
+        lsn = turn.RestartedLsn == 0 ? lsn : Math.Min(lsn, turn.RestartedLsn);
         _inForce = null;
 
         // Restored data has not gone through all timelines that the member remembers.
@@ -412,9 +415,10 @@ public sealed class MemberState
     {
         var (record, history) = (turn.Record, turn.History);
         bool isNew = !record.History.Contains(history.Newest);
-        return !isNew && record.RestartedLsn == 0 ? null : new(record with
+        return !isNew && record.RestartedLsn == 0 && turn.IsCompared ? null : new(record with
         {
             RestartedLsn = 0,
+            ComparedEpoch = turn.State.Epoch,
             History = isNew
                 ?
                 [
@@ -451,7 +455,7 @@ public sealed class MemberState
 
         var plain = MemberReport.Of(_selfId, input);
         bool isRestartedPrimary = plain.IsRestarted && state?.Primary == _selfId;
-        bool isCandidate = _move.Note is null && !isHeld
+        bool isCandidate = _move is { Note: null, HasForeignWal: false } && !isHeld
             && server is { Role: not ServerRole.Starting, IsEnding: false, IsIncomplete: false };
         bool isDrained = isHeld && _draining.DrainedLsn != 0;
         var report = plain with

@@ -22,6 +22,18 @@ internal readonly record struct Turn(
         && Server.RoleEpoch == State.Epoch && Server.RoleUpstream == State.Primary
         && History.Newest.Number == State.History.Newest.Number;
 
+    /// <summary>See <see cref="ServerObservation.RestartedLsn"/>.</summary>
+    public ulong RestartedLsn => Record.RestartedLsn != 0
+        ? Record.RestartedLsn
+        : State.ResumedWithin(Record.ComparedEpoch, History, Server.EndLsn);
+
+    /// <summary>Whether it has WAL that a primary has lost, and written over.</summary>
+    public bool HasForeignWal => RestartedLsn != Record.RestartedLsn;
+
+    /// <summary>Whether no primary has resumed since its WAL was last compared.</summary>
+    public bool IsCompared =>
+        State.Resumptions is not [.., var last] || Record.ComparedEpoch >= last.Epoch;
+
     /// <summary>Null if no commit is acknowledged, and only standbys of this epoch connect.
     /// </summary>
     public MemberOrder? CloseGate() => Server.Permit.IsClosed && Server.Permit.Epoch == State.Epoch
@@ -38,6 +50,9 @@ internal readonly record struct Move(
 {
     /// <summary>Why it takes no part meanwhile.</summary>
     public string? Note { get; init; }
+
+    /// <summary>See <see cref="Turn.HasForeignWal"/>. It must not be promoted.</summary>
+    public bool HasForeignWal { get; init; }
 
     /// <summary>It waits for the leader's approval to restart.</summary>
     public bool WantsToRejoin { get; init; }

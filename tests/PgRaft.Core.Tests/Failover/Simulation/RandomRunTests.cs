@@ -24,7 +24,10 @@ public sealed class RandomRunTests
     [InlineData(247)]
     [InlineData(251)]
     [InlineData(279)]
+    [InlineData(301)]
     [InlineData(370)]
+    [InlineData(140425)]
+    [InlineData(160202)]
     [InlineData(200300)]
     [InlineData(226110)]
     public void A_seed_that_found_a_fault_violates_nothing(int seed) =>

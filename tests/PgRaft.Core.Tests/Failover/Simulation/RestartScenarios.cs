@@ -90,6 +90,51 @@ public sealed class RestartScenarios
         Assert.Equal(3, cluster.State!.Primary);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_standby_that_comes_late_with_WAL_that_it_has_lost_is_copied(bool failsOver)
+    {
+        var cluster = ResumedBeforeTheEndOfNode2(SyncMode.Sync);
+
+        cluster.Order(o => failsOver ? o.FailOver(acceptsLoss: false) : default);
+        cluster[2].Start();
+        cluster.Settle();
+
+        Assert.Equal(JoinKind.Clone, cluster[2].Server.Replaced);
+    }
+
+    [Fact]
+    public void A_standby_with_WAL_that_it_has_written_over_does_not_replace_it()
+    {
+        var cluster = ResumedBeforeTheEndOfNode2(SyncMode.Async);
+        cluster[3].Priority = cluster[4].Priority = cluster[5].Priority = 0;
+
+        cluster[1].Kill();
+        cluster[2].Start();
+
+        Assert.False(cluster.WritesWithin(30_000));
+    }
+
+    [Fact]
+    public void A_standby_that_was_down_during_a_restart_of_the_primary_only_follows()
+    {
+        var cluster = new SimulatedCluster(seed: 13);
+        cluster[3].Kill();
+        cluster[1].Kill();
+        cluster[1].Start();
+        cluster.Settle();
+        Assert.Single(cluster.State!.Resumptions);
+
+        cluster[3].Start();
+        cluster.Settle();
+        cluster.Order(o => o.SwitchOver(3));
+        cluster.Until("it has taken over", () => cluster.State!.Primary == 3);
+        cluster.Settle();
+
+        Assert.All(cluster.Nodes, n => Assert.NotEqual(JoinKind.Clone, n.Server.Replaced));
+    }
+
     [Fact]
     public void It_waits_for_a_standby_that_is_slow_to_report()
     {
@@ -201,5 +246,25 @@ public sealed class RestartScenarios
         cluster.Settle();
 
         Assert.Equal(3, cluster.State!.Epoch);
+    }
+
+    private static SimulatedCluster ResumedBeforeTheEndOfNode2(SyncMode mode)
+    {
+        var cluster = new SimulatedCluster(seed: 12, size: 5, mode, standbys: 2);
+        Node[] others = [cluster[3], cluster[4], cluster[5]];
+        cluster.MakeLeader(cluster[5]);
+        Array.ForEach(others, n => n.Server.IsDeaf = true);
+        cluster.Run(200);
+        var snapshot = cluster[1].Server.TakeSnapshot();
+        cluster.Until("node 2 has more", () => cluster[2].Server.Wal.EndLsn > snapshot.Wal.EndLsn);
+        cluster[2].Kill();
+        cluster[1].Kill();
+        Array.ForEach(others, n => n.Server.IsDeaf = false);
+        cluster[1].Server.PutBack(snapshot, isNoticed: false);
+        cluster[1].Start();
+        cluster.Settle();
+        cluster.Run(5000);
+        Assert.Equal((1, 1), (cluster.State!.Primary, cluster[1].Server.Wal.Timeline));
+        return cluster;
     }
 }

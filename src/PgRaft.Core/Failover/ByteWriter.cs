@@ -1,0 +1,34 @@
+// Writes the fields of the failover state, little-endian.
+// Threading: one caller. Failure: OverflowException for a value that does not fit its field.
+using System.Buffers;
+using System.Buffers.Binary;
+
+namespace PgRaft.Core.Failover;
+
+internal sealed class ByteWriter
+{
+    private readonly ArrayBufferWriter<byte> _bytes = new(256);
+
+    public byte[] ToArray() => _bytes.WrittenSpan.ToArray();
+
+    public void Byte(int value) => _bytes.Write([checked((byte)value)]);
+
+    public void UInt16(int value)
+    {
+        BinaryPrimitives.WriteUInt16LittleEndian(
+            _bytes.GetSpan(sizeof(ushort)), checked((ushort)value));
+        _bytes.Advance(sizeof(ushort));
+    }
+
+    public void Int32(int value)
+    {
+        BinaryPrimitives.WriteInt32LittleEndian(_bytes.GetSpan(sizeof(int)), value);
+        _bytes.Advance(sizeof(int));
+    }
+
+    public void Int64(long value)
+    {
+        BinaryPrimitives.WriteInt64LittleEndian(_bytes.GetSpan(sizeof(long)), value);
+        _bytes.Advance(sizeof(long));
+    }
+}
