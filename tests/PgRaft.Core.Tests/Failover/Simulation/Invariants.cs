@@ -73,12 +73,16 @@ internal sealed class Invariants(SimulatedCluster cluster)
     public static void OnRecord(Node node, MemberRecord record) =>
         Require(record.Epoch >= node.PromisedEpoch, "a member forgets its promise");
 
+    /// <summary>Files that become ready after the decision are kept aside by the shim.</summary>
+    public static void OnDecision(Node node, MemberOrder order) => Require(
+        order is not MemberOrder.Restart { Next: not null } || node.Server.Unarchived == 0,
+        "WAL that was not archived is replaced");
+
     /// <summary>Before a server stops to be rewound or copied.</summary>
     public void OnRejoin(Node node)
     {
         int away = cluster.Nodes.Count(n => n == node || n.Server.IsRejoining);
         Require(away * 2 < cluster.Nodes.Count, "rewinds and copies take the majority away");
         Require(!node.Server.IsDelayed, "a delayed standby is replaced");
-        Require(node.Server.Unarchived == 0, "WAL that was not archived is replaced");
     }
 }

@@ -168,6 +168,7 @@ internal sealed class Node
         var order = member.Step(
             new MemberInput(state, Server.GetState(), Record, _cluster.Ids, settings),
             _clock.NowMs);
+        Invariants.OnDecision(this, order);
         if (order is MemberOrder.Ask(var report))
         {
             Ask(member, report);
