@@ -10,7 +10,8 @@
 # (xunit's wildcards), one after the other.
 #
 # There are two lanes.  Tiers with timers run one after the other, and mostly wait.  Builds and the
-# other tiers take the processor time that those leave, and at the end both lanes.  With --long nothing runs beside anything.
+# other tiers take the processor time that those leave, and at the end both lanes.  With --long
+# nothing runs beside anything.
 #
 # The last line is `N passed, N failed, N skipped`.  Ends non-zero when a test failed, a tier broke, or
 # nothing ran.

@@ -415,8 +415,8 @@ pgraft_gate_close(void)
 void
 pgraft_gate_init(PgraftGate *gate)
 {
-	bool		was_managed = access(psprintf("%s/%s", pgraft_data_dir_path(), RECORD), F_OK) == 0 ||
-		access(psprintf("%s/%s", pgraft_data_dir_path(), FENCED), F_OK) == 0;
+	bool		was_managed = access(pgraft_in_data_dir(RECORD), F_OK) == 0 ||
+		access(pgraft_in_data_dir(FENCED), F_OK) == 0;
 
 	pgraft_gate = gate;
 	gate->permit = was_managed || pgraft_has_role() ? 0 : PGRAFT_PERMIT_NOT_NEEDED;

@@ -65,11 +65,12 @@ static void
 replace(char **variable, const char *plain, bool is_wrapped, const char *wrapped)
 {
 	bool		is_wanted = is_wrapped && plain[0] != '\0';
-	char	   *copy = strdup(is_wanted && fits(wrapped) ? wrapped : plain);
+	bool		is_too_long = is_wanted && !fits(wrapped);
+	char	   *copy = strdup(is_wanted && !is_too_long ? wrapped : plain);
 
 	if (copy == NULL)
 		return;
-	if (is_wanted && !fits(wrapped) && !IsUnderPostmaster)
+	if (is_too_long && !IsUnderPostmaster)
 		ereport(WARNING,
 				(errmsg("pgraft: \"%s\" runs without pgraft's checks, because it is too long",
 						variable == &XLogArchiveCommand ? "archive_command" : "restore_command"),

@@ -19,12 +19,9 @@
 static int
 read_page(XLogReaderState *reader, XLogRecPtr page, int wanted, XLogRecPtr record, char *buffer)
 {
-	char		path[MAXPGPATH];
-	int			fd;
+	int			fd = pgraft_open_wal(page, *(TimeLineID *) reader->private_data, O_RDONLY);
 	ssize_t		length;
 
-	XLogFilePath(path, *(TimeLineID *) reader->private_data, page / wal_segment_size, wal_segment_size);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return -1;
 	length = pread(fd, buffer, XLOG_BLCKSZ, XLogSegmentOffset(page, wal_segment_size));

@@ -1,7 +1,7 @@
 /*
  * files.c
  *	  Small files by which the postmaster, the worker and the scripts of commands.c tell
- *	  each other what must outlive them.
+ *	  each other what must outlive them; and the files of WAL.
  *
  * Threading: the main thread of the postmaster or the worker.
  *
@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "access/xlog_internal.h"
 #include "common/file_perm.h"
 #include "storage/fd.h"
 
@@ -47,4 +48,14 @@ pgraft_read_small_file(const char *path)
 	if (fd >= 0)
 		close(fd);
 	return text.data;
+}
+
+/* The segment that has a position; -1 if it cannot be opened. */
+int
+pgraft_open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags)
+{
+	char		path[MAXPGPATH];
+
+	XLogFilePath(path, timeline, lsn / wal_segment_size, wal_segment_size);
+	return open(path, flags | O_CLOEXEC);
 }

@@ -36,17 +36,6 @@ next_record(XLogRecPtr end)
 	return end % XLOG_BLCKSZ == 0 ? end + SizeOfXLogShortPHD : end;
 }
 
-static int
-open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags)
-{
-	char		path[MAXPGPATH];
-	XLogSegNo	segment;
-
-	XLByteToSeg(lsn, segment, wal_segment_size);
-	XLogFilePath(path, timeline, segment, wal_segment_size);
-	return open(path, flags | O_CLOEXEC);
-}
-
 /*
  * Whether what follows the WAL that was replayed is such a record.  PostgreSQL asks for
  * the next file only after this one's last page; a file that is used again has a page of
@@ -61,7 +50,7 @@ has_torn_record(XLogRecPtr end, TimeLineID timeline)
 	size_t		rest = (size_t) wal_segment_size - offset;
 	uint32		length;
 	XLogPageHeaderData last_page;
-	int			fd = open_wal(start, timeline, O_RDONLY);
+	int			fd = pgraft_open_wal(start, timeline, O_RDONLY);
 	bool		is_read = fd >= 0 && pread(fd, &length, sizeof(length), offset) == sizeof(length) &&
 		pread(fd, &last_page, sizeof(last_page), wal_segment_size - XLOG_BLCKSZ) == sizeof(last_page);
 
@@ -92,7 +81,7 @@ pgraft_cut_torn_record(XLogRecPtr end, TimeLineID timeline)
 	XLogRecPtr	start = next_record(end);
 	uint32		offset = XLogSegmentOffset(start, wal_segment_size);
 	size_t		rest = (size_t) wal_segment_size - offset;
-	int			fd = open_wal(start, timeline, O_RDWR);
+	int			fd = pgraft_open_wal(start, timeline, O_RDWR);
 	bool		is_cut = fd >= 0 &&
 		pwrite(fd, palloc0(rest), rest, offset) == (ssize_t) rest && pg_fsync(fd) == 0;
 

@@ -21,6 +21,7 @@
 extern bool pgraft_has_file(const char *path);
 extern bool pgraft_write_small_file(const char *path, const char *text);
 extern char *pgraft_read_small_file(const char *path);
+extern int	pgraft_open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags);
 
 /* ---- commands.c ---- */
 
