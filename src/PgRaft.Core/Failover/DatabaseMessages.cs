@@ -116,6 +116,10 @@ public sealed record DatabaseReport
     /// </summary>
     public bool IsRestarted { get; init; }
 
+    /// <summary>Beyond its report it has WAL that a restarted primary may have written over.
+    /// </summary>
+    public bool HasForeignWal { get; init; }
+
     /// <summary>Its replay is delayed or paused on purpose.</summary>
     public bool IsDelayed { get; init; }
 

@@ -48,6 +48,9 @@ public sealed record MemberObservation
     /// </summary>
     public bool IsRestarted { get; init; }
 
+    /// <summary>See <see cref="DatabaseReport.HasForeignWal"/>.</summary>
+    public bool HasForeignWal { get; init; }
+
     /// <summary>Its replay is delayed or paused on purpose.</summary>
     public bool IsDelayed { get; init; }
 

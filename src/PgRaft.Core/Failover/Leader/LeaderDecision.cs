@@ -105,11 +105,11 @@ public static class LeaderDecision
             && Covers(state, seen, heard);
     }
 
-    /// <summary>Where the server that has just been appointed continues its timeline, if a standby
-    /// may have more of it; else null.</summary>
+    /// <summary>From where the WAL of the server that has just been appointed may differ from a
+    /// standby's on the same timeline; else null.</summary>
     public static ulong? ResumesAt(FailoverState appointed, LeaderObservations seen) =>
         seen.Members.FirstOrDefault(m => m.NodeId == appointed.Primary) is
-        { IsRestarted: true, Report.AgreedLsn: var lsn }
+        { Report.AgreedLsn: var lsn } and ({ IsRestarted: true } or { HasForeignWal: true })
         && seen.Members.Any(m => m.Report?.Epoch != appointed.Epoch || m.Report?.AgreedLsn > lsn)
             ? lsn
             : null;

@@ -120,6 +120,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
                 && report.Timeline.Number > 0
                 && report.Timeline.Number < state.History.Newest.Number),
             IsRestarted = report.IsRestarted,
+            HasForeignWal = report.HasForeignWal,
             IsDelayed = report.IsDelayed,
             IsLeftAlone = !isOurs || report.IsOff,
             HasWithdrawn = report.Epoch == state.Epoch && report.ReportedEpoch != state.Epoch,

@@ -97,7 +97,7 @@ internal sealed class Joining(Roles roles, Draining draining)
     {
         var (registered, record) = (turn.State.History, turn.Record);
         if (record.Following.SequenceEqual(registered.Timelines) && record.RestartedLsn == 0
-            && turn.IsCompared)
+            && record.IsCompared(turn.State))
         {
             return null;
         }

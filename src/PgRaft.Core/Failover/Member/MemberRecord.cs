@@ -37,4 +37,8 @@ public sealed record MemberRecord
     /// <summary>Those of the primary that this server was told to follow: it gets their WAL from
     /// the moment that it connects.</summary>
     public IReadOnlyList<Timeline> Following { get; init; } = [];
+
+    /// <summary>Whether no primary has resumed since its WAL was last compared.</summary>
+    public bool IsCompared(FailoverState state) =>
+        state.Resumptions is not [.., var last] || ComparedEpoch >= last.Epoch;
 }

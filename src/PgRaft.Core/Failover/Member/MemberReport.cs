@@ -15,7 +15,8 @@ public static class MemberReport
         // It would call it something else from then on, and get no permit.
         bool mayBeRegistered = server.Role == ServerRole.Primary
             && (record is null || record.History.Contains(history!.Newest))
-            && (state is null || (state.Phase != EpochPhase.Running && record?.RestartedLsn == 0));
+            && (state is null || (state.Phase != EpochPhase.Running && record?.RestartedLsn == 0
+                && record.IsCompared(state)));
         return new DatabaseReport
         {
             NodeId = nodeId,

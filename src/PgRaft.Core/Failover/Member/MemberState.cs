@@ -415,7 +415,8 @@ public sealed class MemberState
     {
         var (record, history) = (turn.Record, turn.History);
         bool isNew = !record.History.Contains(history.Newest);
-        return !isNew && record.RestartedLsn == 0 && turn.IsCompared ? null : new(record with
+        bool isReady = !isNew && record.RestartedLsn == 0 && record.IsCompared(turn.State);
+        return isReady ? null : new(record with
         {
             RestartedLsn = 0,
             ComparedEpoch = turn.State.Epoch,
@@ -455,7 +456,7 @@ public sealed class MemberState
 
         var plain = MemberReport.Of(_selfId, input);
         bool isRestartedPrimary = plain.IsRestarted && state?.Primary == _selfId;
-        bool isCandidate = _move is { Note: null, HasForeignWal: false } && !isHeld
+        bool isCandidate = _move.Note is null && !isHeld
             && server is { Role: not ServerRole.Starting, IsEnding: false, IsIncomplete: false };
         bool isDrained = isHeld && _draining.DrainedLsn != 0;
         var report = plain with
@@ -478,6 +479,7 @@ public sealed class MemberState
                 || (IsLeaderOfRelease11 && _move.Phase == MemberPhase.Restarted
                     && state?.Phase == EpochPhase.Promoting),
             WantsToRejoin = _move.WantsToRejoin && !server.IsEnding,
+            HasForeignWal = _move.HasForeignWal,
             Note = _move.Note,
             Waiting = nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null,
         };

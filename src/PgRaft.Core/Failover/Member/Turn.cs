@@ -27,12 +27,8 @@ internal readonly record struct Turn(
         ? Record.RestartedLsn
         : State.ResumedWithin(Record.ComparedEpoch, History, Server.EndLsn);
 
-    /// <summary>Whether it has WAL that a primary has lost, and written over.</summary>
+    /// <summary>Whether it may have WAL that a primary has lost, and written over.</summary>
     public bool HasForeignWal => RestartedLsn != Record.RestartedLsn;
-
-    /// <summary>Whether no primary has resumed since its WAL was last compared.</summary>
-    public bool IsCompared =>
-        State.Resumptions is not [.., var last] || Record.ComparedEpoch >= last.Epoch;
 
     /// <summary>Null if no commit is acknowledged, and only standbys of this epoch connect.
     /// </summary>
@@ -51,7 +47,7 @@ internal readonly record struct Move(
     /// <summary>Why it takes no part meanwhile.</summary>
     public string? Note { get; init; }
 
-    /// <summary>See <see cref="Turn.HasForeignWal"/>. It must not be promoted.</summary>
+    /// <summary>See <see cref="Turn.HasForeignWal"/>.</summary>
     public bool HasForeignWal { get; init; }
 
     /// <summary>It waits for the leader's approval to restart.</summary>

@@ -29,6 +29,8 @@ public sealed class RandomRunTests
     [InlineData(140425)]
     [InlineData(160202)]
     [InlineData(200300)]
+    [InlineData(212874)]
+    [InlineData(219662)]
     [InlineData(226110)]
     public void A_seed_that_found_a_fault_violates_nothing(int seed) =>
         Assert.True(RandomRun.Run(seed) > 0);

@@ -105,15 +105,16 @@ public sealed class RestartScenarios
     }
 
     [Fact]
-    public void A_standby_with_WAL_that_it_has_written_over_does_not_replace_it()
+    public void If_that_standby_takes_over_the_others_are_copied()
     {
         var cluster = ResumedBeforeTheEndOfNode2(SyncMode.Async);
         cluster[3].Priority = cluster[4].Priority = cluster[5].Priority = 0;
 
         cluster[1].Kill();
         cluster[2].Start();
+        cluster.Settle();
 
-        Assert.False(cluster.WritesWithin(30_000));
+        Assert.Equal((2, JoinKind.Clone), (cluster.State!.Primary, cluster[3].Server.Replaced));
     }
 
     [Fact]
