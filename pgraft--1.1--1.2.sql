@@ -1,14 +1,14 @@
 \echo Use "ALTER EXTENSION pgraft UPDATE TO '1.2'" to load this file. \quit
 
--- The number of standbys that is in force
+-- The number of standbys that is in force, and whether it follows the members
 
 CREATE FUNCTION pgraft.get_failover_state() RETURNS TABLE (
 	epoch bigint, phase text, primary_id integer, successor_id integer, mode text,
 	standbys integer, failover_after_ms bigint, maintenance_until_ms bigint, max_lag_bytes bigint,
-	standbys_in_force integer)
+	standbys_in_force integer, standbys_automatic boolean)
 	AS 'MODULE_PATHNAME', 'pgraft_get_failover_state' LANGUAGE C VOLATILE STRICT;
 COMMENT ON FUNCTION pgraft.get_failover_state() IS 'like pgraft.failover, with times in milliseconds';
-COMMENT ON FUNCTION pgraft.get_failover() IS 'like pgraft.get_failover_state, without its last column';
+COMMENT ON FUNCTION pgraft.get_failover() IS 'like pgraft.get_failover_state, without its last columns';
 REVOKE ALL ON FUNCTION pgraft.get_failover_state() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgraft.get_failover_state() TO pgraft_monitor;
 
@@ -16,8 +16,81 @@ CREATE OR REPLACE VIEW pgraft.failover AS
 	SELECT epoch, phase, primary_id, successor_id, mode, standbys,
 		failover_after_ms * interval '1 millisecond' AS failover_after,
 		to_timestamp(maintenance_until_ms / 1000.0) AS maintenance_until, max_lag_bytes,
-		standbys_in_force
+		standbys_in_force, standbys_automatic
 	FROM pgraft.get_failover_state();
+
+-- The database as a whole, its zones and its history
+
+CREATE FUNCTION pgraft.get_database() RETURNS TABLE (
+	state text, takes_writes boolean, reason text, primary_id integer, survives text,
+	survives_servers integer, needed_zones text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_database' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_database() IS 'like pgraft.database, with the zones as one text';
+
+CREATE FUNCTION pgraft.get_zones() RETURNS TABLE (node_id integer, zone text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_zones' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_zones() IS 'the members that have a zone, for pgraft.cluster';
+
+CREATE FUNCTION pgraft.get_failover_history() RETURNS TABLE (
+	number bigint, at timestamptz, kind text, epoch bigint, from_node integer, to_node integer,
+	cause text, ordered_by text, from_lsn text, to_lsn text, pause_ms bigint)
+	AS 'MODULE_PATHNAME', 'pgraft_get_failover_history' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_failover_history() IS
+	'like pgraft.failover_history, with positions as text and the pause in milliseconds';
+
+CREATE VIEW pgraft.database AS
+	SELECT state, takes_writes, reason, primary_id, survives, survives_servers,
+		pg_catalog.string_to_array(needed_zones, ',') AS needed_zones
+	FROM pgraft.get_database();
+COMMENT ON VIEW pgraft.database IS
+	'whether the database takes writes, and which losses it would survive now; needs no majority';
+
+CREATE OR REPLACE VIEW pgraft.cluster AS
+	SELECT node_id, role, timeline, lag_bytes,
+		lag_microseconds * interval '1 microsecond' AS lag, sync, address, note,
+		(SELECT z.zone FROM pgraft.get_zones() z WHERE z.node_id = c.node_id) AS zone
+	FROM pgraft.get_cluster() c;
+
+CREATE VIEW pgraft.failover_history AS
+	SELECT number, at, kind, epoch, from_node, to_node, cause, ordered_by,
+		from_lsn::pg_catalog.pg_lsn, to_lsn::pg_catalog.pg_lsn,
+		pause_ms * interval '1 millisecond' AS pause
+	FROM pgraft.get_failover_history();
+COMMENT ON VIEW pgraft.failover_history IS
+	'the last 100 changes of the primary, of the rules and of maintenance; the same on all members';
+
+REVOKE ALL ON FUNCTION pgraft.get_database(), pgraft.get_zones(), pgraft.get_failover_history()
+	FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.get_database(), pgraft.get_zones(), pgraft.get_failover_history()
+	TO pgraft_monitor;
+GRANT SELECT ON pgraft.database, pgraft.failover_history TO pgraft_monitor;
+
+-- A quoted '1' is a boolean too, and would accept the loss of commits where node 1 was meant.
+
+CREATE FUNCTION pgraft_failover(accept_loss text) RETURNS boolean
+	AS 'MODULE_PATHNAME', 'pgraft_failover_by_text' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft_failover(text) IS
+	'the same for a quoted boolean; refuses a number other than 0, which may be meant as a node';
+REVOKE ALL ON FUNCTION pgraft_failover(text) FROM PUBLIC;
+
+-- Two views, and that call, lead to other functions now.  They go to whoever had the old ones.
+
+DO $$
+DECLARE
+	granted record;
+BEGIN
+	FOR granted IN
+		SELECT f.new, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::text END AS role
+		FROM (VALUES ('pgraft.get_cluster()', 'pgraft.get_zones()'),
+				('pgraft.get_failover()', 'pgraft.get_failover_state()'),
+				('@extschema@.pgraft_failover(boolean)', '@extschema@.pgraft_failover(text)')) f(old, new)
+			JOIN pg_catalog.pg_proc p ON p.oid = f.old::pg_catalog.regprocedure::pg_catalog.oid,
+			pg_catalog.aclexplode(p.proacl) a
+	LOOP
+		EXECUTE pg_catalog.format('GRANT EXECUTE ON FUNCTION %s TO %s', granted.new, granted.role);
+	END LOOP;
+END
+$$;
 
 -- A finding is shown also to a role that may not see the value of its setting.
 

@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			10u
+#define PGRAFT_ABI_VERSION			11u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -198,6 +198,7 @@ typedef struct PgraftConfig
 									 * the database share */
 	int32_t		database_nonce_bytes;	/* 0 = there are none */
 	int32_t		authenticate_members;	/* PgraftKeyMode; taken over at a reload */
+	const char *zone;			/* "" = none; taken over at a reload */
 } PgraftConfig;
 
 /*
@@ -285,8 +286,19 @@ typedef enum PgraftOrderCode
 	PGRAFT_ORDER_END_SESSIONS = 4,	/* those of clients */
 	PGRAFT_ORDER_JOIN = 5,		/* become a standby: the worker ends, and the
 								 * server restarts inside its postmaster */
-	PGRAFT_ORDER_SET_TOKENS = 6 /* by what members are known when they connect */
+	PGRAFT_ORDER_SET_TOKENS = 6,	/* by what members are known when they connect */
+	PGRAFT_ORDER_CHECK_UPSTREAMS = 7	/* start the process that tries the other
+										 * servers */
 } PgraftOrderCode;
+
+/* How far a member gets with another's server, in PGRAFT_REQ_UPSTREAM_RESULTS. */
+typedef enum PgraftReach
+{
+	PGRAFT_REACH_COMPLETE = 0,
+	PGRAFT_REACH_PARTIAL = 1,	/* it could follow, but something is missing */
+	PGRAFT_REACH_REFUSED = 2,
+	PGRAFT_REACH_NONE = 3		/* nothing answers */
+} PgraftReach;
 
 /* How a server becomes a standby. */
 typedef enum PgraftJoin
@@ -360,6 +372,11 @@ typedef struct PgraftDatabase
 								 * somebody has ordered, such as to a point in time */
 	int32_t		unarchived;		/* WAL files that wait for its archiver */
 	int32_t		needed_timeline;	/* that needed_lsn is on */
+	int32_t		has_settings_error; /* 0 or 1: the last reload changed nothing,
+									 * because a file has an error */
+	int32_t		has_low_limits; /* 0 or 1: replay has stopped, because the primary
+								 * allows more connections, workers or locks */
+	int32_t		server_version; /* as server_version_num */
 	int32_t		status;			/* PgraftStatusCode of the order */
 	int32_t		standby_count;	/* of a primary: members that follow it */
 	int32_t		standbys[PGRAFT_MAX_STANDBYS];	/* node ids */
@@ -446,7 +463,11 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_SET_FAILOVER = 45,
 	PGRAFT_REQ_DETACH = 46,
 	PGRAFT_REQ_GET_FAILOVER = 47,
-	PGRAFT_REQ_UPSTREAMS = 48	/* how to connect to the other servers */
+	PGRAFT_REQ_UPSTREAMS = 48,	/* how to connect to the other servers */
+	PGRAFT_REQ_UPSTREAM_RESULTS = 49,	/* what came of that */
+	PGRAFT_REQ_DATABASE_STATUS = 50,
+	PGRAFT_REQ_FAILOVER_HISTORY = 51,
+	PGRAFT_REQ_ZONES = 52
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

@@ -423,6 +423,8 @@ pgraft_gate_init(PgraftGate *gate)
 	pg_atomic_init_u32(&gate->committing, 0);
 	pg_atomic_init_u32(&gate->terminated, 0);
 	pg_atomic_init_u64(&gate->unconfirmed_lsn, 0);
+	pg_atomic_init_u32(&gate->caller_pid, 0);
+	pg_atomic_init_u64(&gate->caller_until_ms, 0);
 	ConditionVariableInit(&gate->renewed);
 	pgraft_standbys_init(&gate->standbys);
 }

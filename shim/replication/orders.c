@@ -86,6 +86,7 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		strlcpy(seen->error, "there are more standbys than a server supports", sizeof(seen->error));
 		return;
 	}
+	pgraft_order_role(pgraft_pack_role(role));
 	pgraft_drop_slots(order);
 	if (order->upstream == pgraft_node_id)
 		pgraft_make_slots(order, pgraft_find_oldest_wal());
@@ -189,6 +190,7 @@ pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
 			break;
 		case PGRAFT_ORDER_LOOK:
 		case PGRAFT_ORDER_JOIN:
+		case PGRAFT_ORDER_CHECK_UPSTREAMS:
 			break;
 	}
 	pgraft_look_at_database(seen);

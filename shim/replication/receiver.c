@@ -1,6 +1,7 @@
 /*
  * receiver.c
- *	  Gives a member's WAL receiver the secrets that no file may have.
+ *	  Gives a member's WAL receiver the secrets that no file may have, and ends it
+ *	  with its epoch.
  *
  * Why it is hard: primary_conninfo is in every backup and every copy of a standby, and
  * whoever connects with it would confirm commits in that standby's name.  So it has a
@@ -10,7 +11,13 @@
  *
  * The password is not in primary_conninfo either, because PostgreSQL logs that setting.
  *
- * Threading: the postmaster makes the token; the process that connects uses it.
+ * PostgreSQL ends a receiver for a new primary_conninfo only when replay next needs WAL,
+ * and only if the reload has worked.  A failover cannot wait for either.  So the worker
+ * says in shared memory that the role has no upstream, and ends the receiver itself.  A
+ * receiver counts as running before it looks there, so none is missed.
+ *
+ * Threading: the postmaster makes the token; the process that connects uses it.  The
+ * worker's main thread gives the role.
  *
  * On failure: without random numbers the server does not start.
  */
@@ -23,6 +30,10 @@
 /* As DatabaseOptions.cs writes it. */
 #define PLACEHOLDER PGRAFT_TOKEN_OPTION "unknown"
 
+/* So long PostgreSQL has to end the receiver itself, after it has replayed what it has. */
+#define OWN_TIME_MS 100
+
+static int64 ordered_ms = 0;
 static WalReceiverFunctionsType receiver_functions;
 static walrcv_connect_fn next_connect;
 static walrcv_get_conninfo_fn next_get_conninfo;
@@ -48,10 +59,54 @@ with_secrets(const char *conninfo)
 					placeholder + strlen(PLACEHOLDER));
 }
 
+void
+pgraft_order_role(uint64 role)
+{
+	if (pg_atomic_exchange_u64(&pgraft_shared()->gate.ordered_role, role) != role)
+		ordered_ms = pgraft_boot_ms();
+}
+
+/* Puts a role without an upstream into force, whatever the startup process does. */
+void
+pgraft_enforce_role(void)
+{
+	PgraftGate *gate = &pgraft_shared()->gate;
+	uint64		ordered = pg_atomic_read_u64(&gate->ordered_role);
+	pid_t		pid;
+
+	if (ordered == 0 || pgraft_upstream_of(ordered) != 0 || !pgraft_manage_replication ||
+		pgraft_boot_ms() - ordered_ms < OWN_TIME_MS)
+		return;
+	SpinLockAcquire(&WalRcv->mutex);
+	pid = WalRcv->pid;
+	SpinLockRelease(&WalRcv->mutex);
+	if (pid != 0)
+		(void) kill(pid, SIGTERM);
+	pg_atomic_write_u64(&gate->role, ordered);
+}
+
+/* The startup process may still have the connection string of a role that has ended. */
+static void
+require_present_role(const char *conninfo)
+{
+	uint64		ordered = pg_atomic_read_u64(&pgraft_shared()->gate.ordered_role);
+	char	   *name = psprintf("=" PGRAFT_STANDBY_NAME " ", (unsigned int) pgraft_node_id,
+								(unsigned long long) pgraft_epoch_of(ordered));
+
+	if (ordered != 0 && pgraft_manage_replication &&
+		(pgraft_upstream_of(ordered) == 0 || strstr(conninfo, name) == NULL))
+		ereport(FATAL,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: \"primary_conninfo\" names a primary that this server has left"),
+				 errhint("If this lasts, a configuration file has an error, and reloads have no effect: see pg_file_settings.")));
+}
+
 /* A subscription's connection string is the text of a user, and gets no secrets. */
 static WalReceiverConn *
 connect_with_secrets(const char *conninfo, PGRAFT_CONNECT_PARAMETERS)
 {
+	if (MyBackendType == B_WAL_RECEIVER)
+		require_present_role(conninfo);
 	return next_connect(MyBackendType == B_WAL_RECEIVER || pgraft_is_slot_sync() ?
 						with_secrets(conninfo) : conninfo, PGRAFT_CONNECT_ARGUMENTS);
 }

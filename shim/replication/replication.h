@@ -20,6 +20,8 @@ extern void pgraft_look_at_database(PgraftDatabase *seen);
 
 extern void pgraft_receiver_install(void);
 extern uint64 pgraft_own_token(void);
+extern void pgraft_order_role(uint64 role);
+extern void pgraft_enforce_role(void);
 
 /* ---- sessions.c ---- */
 
@@ -51,6 +53,9 @@ extern XLogRecPtr pgraft_flush_whole_records(void);
 /* ---- server_problems.c ---- */
 
 extern void pgraft_note_start(void);
+extern void pgraft_reload_settings(void);
+extern bool pgraft_has_settings_error(void);
+extern bool pgraft_has_low_limits(void);
 extern int32 pgraft_count_crashes(void);
 extern int64 pgraft_stalled_ms(XLogRecPtr flushed);
 

@@ -1,7 +1,7 @@
 /*
  * server_problems.c
- *	  What shows that another server had better be the primary: crashes, and a disk
- *	  that hangs.
+ *	  What shows that another server had better be the primary: crashes, a disk that
+ *	  hangs, settings that cannot be reloaded or are too low.
  *
  * The postmaster starts all processes again after a crash.  Its own memory outlives
  * that, and every child gets a copy.
@@ -15,13 +15,21 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "access/twophase.h"
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
+#include "replication/walsender.h"
+#include "storage/lock.h"
 #include "storage/proc.h"
+#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
 #define MINUTE_MS 60000
 
 /* When the server crashed last, the latest first; 0 = never. */
 static int64 crashes_ms[3];
+
+static bool has_settings_error = false;
 
 /*
  * In the postmaster, whenever it makes shared memory.  A server that becomes a standby
@@ -86,4 +94,37 @@ pgraft_stalled_ms(XLogRecPtr flushed)
 	last = flushed;
 	was_writing = is_writing;
 	return pgraft_boot_ms() - since_ms;
+}
+
+/* PostgreSQL notes the time of a reload unless an error makes it apply nothing at all. */
+void
+pgraft_reload_settings(void)
+{
+	TimestampTz before = PgReloadTime;
+
+	ProcessConfigFile(PGC_SIGHUP);
+	has_settings_error = PgReloadTime == before;
+}
+
+bool
+pgraft_has_settings_error(void)
+{
+	return has_settings_error;
+}
+
+/* A standby's control file has the limits of the primary whose WAL it has come to. */
+bool
+pgraft_has_low_limits(void)
+{
+	bool		is_crc_right;
+	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
+	bool		is_low = is_crc_right &&
+		(MaxConnections < control->MaxConnections ||
+		 max_worker_processes < control->max_worker_processes ||
+		 max_wal_senders < control->max_wal_senders ||
+		 max_prepared_xacts < control->max_prepared_xacts ||
+		 max_locks_per_xact < control->max_locks_per_xact);
+
+	pfree(control);
+	return is_low;
 }

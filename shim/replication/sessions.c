@@ -2,6 +2,9 @@
  * sessions.c
  *	  Counts and ends the sessions of clients.
  *
+ * The session that has ordered a switchover on the primary stays until it has had its
+ * answer.  It has written nothing, and the gate lets it do nothing more.
+ *
  * Threading: the worker's main thread.
  *
  * On failure: a session that does not end is left to the postmaster.
@@ -15,10 +18,22 @@
 #define SESSIONS_LIMIT_MS 1000
 #define SESSIONS_LOOK_US 5000L
 
+/* 0 = there is none. */
+static pid_t
+spared_session(void)
+{
+	PgraftGate *gate = &pgraft_shared()->gate;
+	pid_t		pid = (pid_t) pg_atomic_read_u32(&gate->caller_pid);
+
+	return pgraft_boot_ms() < (int64) pg_atomic_read_u64(&gate->caller_until_ms) &&
+		BackendPidGetProc(pid) != NULL ? pid : 0;
+}
+
 /* Sends a signal, unless it is 0, to all that are connected to a database; how many there are. */
 int
 pgraft_signal_sessions(int signal)
 {
+	pid_t		spared = spared_session();
 	int			count = 0;
 
 	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
@@ -27,7 +42,7 @@ pgraft_signal_sessions(int signal)
 		pid_t		pid = proc->pid;
 
 		/* Before PostgreSQL 17 a free entry still has its last pid. */
-		if (pid == 0 || !OidIsValid(proc->databaseId) || BackendPidGetProc(pid) != proc)
+		if (pid == 0 || pid == spared || !OidIsValid(proc->databaseId) || BackendPidGetProc(pid) != proc)
 			continue;
 		count++;
 		if (signal != 0)
@@ -45,6 +60,12 @@ pgraft_end_sessions(void)
 {
 	int64		give_up_ms = pgraft_boot_ms() + SESSIONS_LIMIT_MS;
 
-	while (pgraft_signal_sessions(SIGTERM) > 0 && pgraft_boot_ms() < give_up_ms)
+	while (pgraft_boot_ms() < give_up_ms)
+	{
+		bool		has_spared = spared_session() != 0;
+
+		if (pgraft_signal_sessions(SIGTERM) == 0 && !has_spared)
+			return;
 		pg_usleep(SESSIONS_LOOK_US);
+	}
 }

@@ -6,7 +6,8 @@
  * afterwards.  Its startup process reads the settings when it comes to it, and may
  * have begun a WAL receiver with the old ones.  So the role is in force once that
  * process has said so, which it does in the assign hook of pgraft.role, the last
- * setting in the file, and no receiver runs.
+ * setting in the file, and no receiver runs.  A role without an upstream does not wait
+ * for that process for long (receiver.c).
  *
  * Threading: the worker's main thread; the hook in the startup process, too.
  *
@@ -53,6 +54,7 @@ void
 pgraft_role_init(PgraftGate *gate)
 {
 	pg_atomic_init_u64(&gate->role, pgraft_pack_role(pgraft_role));
+	pg_atomic_init_u64(&gate->ordered_role, 0);
 	gate->startup = NULL;
 	gate->torn_at = InvalidXLogRecPtr;
 }
@@ -138,6 +140,9 @@ look_at_standby(PgraftDatabase *seen)
 	pg_read_barrier();
 	seen->replayed_lsn = GetXLogReplayRecPtr(&replayed_on);
 
+	/* A startup process that hangs, or has not been scheduled yet, still shows its last wait. */
+	has_all = has_all && !pgraft_has_whole_record(seen->replayed_lsn, received, received_on, replayed_on);
+
 	/* A new copy has replayed no commit yet. */
 	if (received > seen->replayed_lsn && GetLatestXTime() != 0)
 		seen->lag_ms = Max((GetCurrentTimestamp() - GetLatestXTime()) / 1000, 0);
@@ -157,6 +162,7 @@ look_at_standby(PgraftDatabase *seen)
 		received_on = replayed_on;
 	seen->timeline = (int32) Max(replayed_on, received_on);
 	seen->is_delayed = recovery_min_apply_delay > 0 || GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
+	seen->has_low_limits = GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && pgraft_has_low_limits();
 }
 
 /*
@@ -216,9 +222,12 @@ void
 pgraft_look_at_database(PgraftDatabase *seen)
 {
 	PgraftGate *gate = &pgraft_shared()->gate;
-	uint64		role = pg_atomic_read_u64(&gate->role);
 	RecoveryState state = GetRecoveryState();
+	uint64		role;
 
+	if (state == RECOVERY_STATE_ARCHIVE)
+		pgraft_enforce_role();
+	role = pg_atomic_read_u64(&gate->role);
 	seen->system_id = GetSystemIdentifier();
 	seen->role_epoch = (int64) pgraft_epoch_of(role);
 	seen->role_upstream = pgraft_upstream_of(role);
@@ -226,6 +235,8 @@ pgraft_look_at_database(PgraftDatabase *seen)
 	seen->sessions = pgraft_signal_sessions(0);
 	seen->token = pgraft_own_token();
 	seen->port = PostPortNumber;
+	seen->server_version = pgraft_server_version();
+	seen->has_settings_error = pgraft_has_settings_error();
 	seen->crashes = pgraft_count_crashes();
 	if (state == RECOVERY_STATE_ARCHIVE)
 	{

@@ -41,6 +41,7 @@ bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
 
 static char *replication_address = "";
+static char *zone = "";
 static char *masked_conninfo = "";
 static int	authenticate_members = PGRAFT_KEY_AUTO;
 static int	failover_priority = 1;
@@ -246,6 +247,9 @@ define_replication(GucStringAssignHook assign_role)
 	define_int("pgraft.failover_priority",
 			   "Priority for becoming the primary, among servers with the same data; 0 means never.",
 			   &failover_priority, 0, 1000, PGC_SIGHUP, 0);
+	define_string("pgraft.zone",
+				  "Zone of this server; an acknowledged commit is also outside the primary's.",
+				  &zone, PGC_SIGHUP, pgraft_check_zone);
 	DefineCustomStringVariable("pgraft.role",
 							   "Epoch of this server's role and the node that it follows; set by pgraft.",
 							   NULL, &pgraft_role, "", PGC_SIGHUP, GUC_NOT_IN_SAMPLE, NULL,
@@ -310,6 +314,7 @@ pgraft_fill_config(PgraftConfig *config)
 	config->manage_replication = pgraft_manage_replication;
 	config->replication_address = replication_address;
 	config->replication_conninfo = pgraft_replication_conninfo;
+	config->zone = zone;
 	config->failover_priority = failover_priority;
 	config->database_nonce = (const uint8_t *) GetMockAuthenticationNonce();
 	config->database_nonce_bytes = MOCK_AUTH_NONCE_LEN;

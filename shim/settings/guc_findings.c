@@ -94,6 +94,26 @@ check_data_dir(FindingList *list)
 	});
 }
 
+/* Of the server that runs, not of the headers that pgraft was built with. */
+int
+pgraft_server_version(void)
+{
+	return atoi(GetConfigOption("server_version_num", false, false));
+}
+
+/* The minor releases before these lack a fix for standbys with a part of the last WAL record. */
+static bool
+is_too_old(void)
+{
+	static const int first_good[] = {140016, 150011, 160007, 170003};
+	int			version = pgraft_server_version();
+
+	for (size_t i = 0; i < lengthof(first_good); i++)
+		if (version / 10000 == first_good[i] / 10000)
+			return version < first_good[i];
+	return false;
+}
+
 /* What a member of a managed database needs of PostgreSQL. */
 static void
 check_replication(FindingList *list)
@@ -103,6 +123,9 @@ check_replication(FindingList *list)
 		bool		is_wrong;
 		PgraftFinding finding;
 	}			rules[] = {
+		{is_too_old(), {
+			"server_version", "critical", "with this minor release a standby can fail to follow a new primary",
+		"Install at least PostgreSQL 14.16, 15.11, 16.7 or 17.3, and restart."}},
 		{wal_level < WAL_LEVEL_REPLICA, {
 			"wal_level", "critical", "no standby can follow this server",
 		"Set it to replica or logical, and restart."}},

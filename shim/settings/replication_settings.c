@@ -1,6 +1,7 @@
 /*
  * replication_settings.c
- *	  The check hooks of pgraft.replication_conninfo and pgraft.replication_address.
+ *	  The check hooks of pgraft.replication_conninfo, pgraft.replication_address and
+ *	  pgraft.zone.
  *
  * Why it is hard: values come from files and templates, with white space that means
  * nothing and would break postgresql.auto.conf.  The connection string may have a
@@ -19,6 +20,7 @@
 #define WHITE_SPACE " \t\n\r\f\v"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
 #define MAX_PORT 65535
+#define MAX_ZONE_BYTES 63
 
 /* What a check hook hands to its assign hook. */
 typedef struct CheckedValue
@@ -243,4 +245,27 @@ void
 pgraft_assign_replication_address(const char *newval, void *extra)
 {
 	pgraft_address_problem = ((CheckedValue *) extra)->problem;
+}
+
+/* Names are listed with commas, and shown in databases of any encoding. */
+bool
+pgraft_check_zone(char **newval, void **extra, GucSource source)
+{
+	char	   *name = *newval + strspn(*newval, WHITE_SPACE);
+	size_t		length = strlen(name);
+	bool		is_plain = true;
+
+	while (length > 0 && strchr(WHITE_SPACE, name[length - 1]) != NULL)
+		length--;
+	for (size_t i = 0; i < length; i++)
+		is_plain = is_plain && name[i] >= ' ' && name[i] <= '~' && name[i] != ',';
+	if (!is_plain || length > MAX_ZONE_BYTES)
+	{
+		GUC_check_errdetail("A zone's name has at most %d printable ASCII characters, and no comma.",
+							MAX_ZONE_BYTES);
+		return false;
+	}
+	memmove(*newval, name, length);
+	(*newval)[length] = '\0';
+	return true;
 }

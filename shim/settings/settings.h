@@ -58,6 +58,7 @@ extern bool pgraft_is_same_host(const char *a, size_t a_length, const char *b, s
 
 /* ---- guc_findings.c: what is to be said of them ---- */
 
+extern int	pgraft_server_version(void);
 extern PgraftFinding *pgraft_judge_settings(int32 *count);
 
 /* ---- replication_settings.c: how standbys connect ---- */
@@ -77,6 +78,7 @@ extern const char *pgraft_conninfo_problem;
 extern const char *pgraft_address_problem;
 
 extern bool pgraft_check_replication_conninfo(char **newval, void **extra, GucSource source);
+extern bool pgraft_check_zone(char **newval, void **extra, GucSource source);
 extern bool pgraft_check_replication_address(char **newval, void **extra, GucSource source);
 extern void pgraft_assign_replication_conninfo(const char *newval, void *extra);
 extern void pgraft_assign_replication_address(const char *newval, void *extra);

@@ -63,7 +63,8 @@ typedef struct PgraftStandbys
  * permit is as in pgraft_abi.h, and written by the core.  committing counts
  * backends between the two looks; terminated and unconfirmed_lsn are in
  * unconfirmed.c.  role is what the startup process goes by: the epoch, and in the last
- * 16 bits whom it follows.
+ * 16 bits whom it follows; ordered_role is what the worker has written last (receiver.c).
+ * caller_pid waits for a switchover on this primary (sessions.c).
  */
 typedef struct PgraftGate
 {
@@ -73,6 +74,9 @@ typedef struct PgraftGate
 	pg_atomic_uint64 unconfirmed_lsn;
 	ConditionVariable renewed;
 	pg_atomic_uint64 role;
+	pg_atomic_uint64 ordered_role;
+	pg_atomic_uint32 caller_pid;
+	pg_atomic_uint64 caller_until_ms;
 	struct PGPROC *startup;		/* NULL = it has not told */
 	XLogRecPtr	torn_at;		/* see torn_record.c; the worker's alone */
 	PgraftStandbys standbys;

@@ -16,6 +16,7 @@
 #include "sql/sql.h"
 
 #include "mb/pg_wchar.h"
+#include "utils/builtins.h"
 
 #define RESPONSE_STATUS_OFFSET 4
 #define RESPONSE_ID_OFFSET 8
@@ -123,6 +124,29 @@ pgraft_add_text(PgraftRequest *request, const text *value)
 						   request->frame.len + utf8_length, PGRAFT_MAX_FRAME_BYTES)));
 	add_value(request, PGRAFT_VALUE_TEXT, utf8_length, 4);
 	appendBinaryStringInfo(&request->frame, utf8, (int) utf8_length);
+}
+
+/* What the database's encoding may not share with UTF-8 becomes question marks. */
+static char *
+make_portable(char *text)
+{
+	if (GetDatabaseEncoding() == PG_UTF8 && pg_verify_mbstr(PG_UTF8, text, (int) strlen(text), true))
+		return text;
+	for (char *c = text; *c != '\0'; c++)
+	{
+		if (IS_HIGHBIT_SET(*c))
+			*c = '?';
+	}
+	return text;
+}
+
+/*
+ * A text for people, in whatever encoding, which must not make the request fail.
+ */
+void
+pgraft_add_remark(PgraftRequest *request, const char *remark)
+{
+	pgraft_add_text(request, cstring_to_text(make_portable(pstrdup(remark))));
 }
 
 /*
@@ -233,6 +257,8 @@ pgraft_next_text(PgraftResponse *response, bool *isnull)
 		return NULL;
 	length = (uint32) get_le(take(response, 4), 4);
 	utf8 = take(response, length);
+	if (response->request->has_remarks)
+		return cstring_to_text(make_portable(pnstrdup(utf8, length)));
 	converted = pg_any_to_server(utf8, (int) length, PG_UTF8);
 	if (converted != utf8)
 		length = (uint32) strlen(converted);
@@ -253,21 +279,11 @@ char *
 pgraft_next_error_text(PgraftResponse *response)
 {
 	uint32		length;
-	char	   *result;
 
 	if (!take_tag(response, PGRAFT_VALUE_TEXT))
 		return NULL;
 	length = (uint32) get_le(take(response, 4), 4);
-	result = pnstrdup(take(response, length), length);
-	if (GetDatabaseEncoding() == PG_UTF8 &&
-		pg_verify_mbstr(PG_UTF8, result, (int) strlen(result), true))
-		return result;
-	for (char *c = result; *c != '\0'; c++)
-	{
-		if (IS_HIGHBIT_SET(*c))
-			*c = '?';
-	}
-	return result;
+	return make_portable(pnstrdup(take(response, length), length));
 }
 
 /*

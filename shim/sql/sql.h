@@ -24,6 +24,7 @@ typedef struct PgraftRequest
 	uint32		request_id;
 	size_t		sent_bytes;
 	bool		answered;
+	bool		has_remarks;	/* its texts are read as those of errors are */
 	StringInfoData frame;
 } PgraftRequest;
 
@@ -48,6 +49,7 @@ extern void pgraft_add_bool(PgraftRequest *request, bool value);
 extern void pgraft_add_int32(PgraftRequest *request, int32 value);
 extern void pgraft_add_int64(PgraftRequest *request, int64 value);
 extern void pgraft_add_text(PgraftRequest *request, const text *value);
+extern void pgraft_add_remark(PgraftRequest *request, const char *remark);
 extern void pgraft_request_seal(PgraftRequest *request, uint32 request_id, uint32 timeout_ms);
 PGRAFT_NORETURN extern void pgraft_raise_malformed(PgraftRequest *request, const char *what);
 extern uint32 pgraft_response_body_bytes(PgraftRequest *request, const char *header);

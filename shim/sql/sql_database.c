@@ -4,8 +4,7 @@
  *
  * Threading: the main thread of a backend.
  *
- * On failure: an error by status_map.c.  A session on the old primary is ended by a
- * switchover; whoever orders one from there reads the outcome elsewhere.
+ * On failure: an error by status_map.c.
  */
 #include "sql/sql.h"
 
@@ -13,18 +12,33 @@
 #include "access/xlog.h"
 #include "nodes/plannodes.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
 #define CLUSTER_COLUMNS 8
-#define FAILOVER_COLUMNS 10
+#define FAILOVER_COLUMNS 11
+#define FAILOVER_COLUMNS_1_1 9
+#define STATUS_COLUMNS 7
+#define HISTORY_COLUMNS 11
+#define ZONE_COLUMNS 2
+
+/* A session has so long to send the answer of a switchover to its client. */
+#define ANSWER_MS 100
+
+/* More is usually a number that was meant as milliseconds. */
+#define LONG_FAILOVER_MS 60000
 
 PG_FUNCTION_INFO_V1(pgraft_get_cluster);
 PG_FUNCTION_INFO_V1(pgraft_get_failover);
 PG_FUNCTION_INFO_V1(pgraft_get_failover_state);
+PG_FUNCTION_INFO_V1(pgraft_get_database);
+PG_FUNCTION_INFO_V1(pgraft_get_failover_history);
+PG_FUNCTION_INFO_V1(pgraft_get_zones);
 PG_FUNCTION_INFO_V1(pgraft_switchover);
 PG_FUNCTION_INFO_V1(pgraft_failover);
+PG_FUNCTION_INFO_V1(pgraft_failover_by_text);
 PG_FUNCTION_INFO_V1(pgraft_maintenance);
 PG_FUNCTION_INFO_V1(pgraft_configure_failover);
 PG_FUNCTION_INFO_V1(pgraft_detach);
@@ -38,14 +52,14 @@ pgraft_get_cluster(PG_FUNCTION_ARGS)
 	return pgraft_return_set(fcinfo, &request, CLUSTER_COLUMNS);
 }
 
-/* As release 1.1 declared it: without the last column. */
+/* As release 1.1 declared it: without the last columns. */
 Datum
 pgraft_get_failover(PG_FUNCTION_ARGS)
 {
 	PgraftRequest request;
 
 	pgraft_request_init(&request, PGRAFT_REQ_GET_FAILOVER, false, "get the rules of failover");
-	return pgraft_return_set(fcinfo, &request, FAILOVER_COLUMNS - 1);
+	return pgraft_return_set(fcinfo, &request, FAILOVER_COLUMNS_1_1);
 }
 
 Datum
@@ -56,6 +70,56 @@ pgraft_get_failover_state(PG_FUNCTION_ARGS)
 	pgraft_request_init(&request, PGRAFT_REQ_GET_FAILOVER, false, "get the rules of failover");
 	pgraft_add_bool(&request, true);
 	return pgraft_return_set(fcinfo, &request, FAILOVER_COLUMNS);
+}
+
+Datum
+pgraft_get_database(PG_FUNCTION_ARGS)
+{
+	PgraftRequest request;
+
+	pgraft_request_init(&request, PGRAFT_REQ_DATABASE_STATUS, false, "get the state of the database");
+	return pgraft_return_set(fcinfo, &request, STATUS_COLUMNS);
+}
+
+Datum
+pgraft_get_failover_history(PG_FUNCTION_ARGS)
+{
+	PgraftRequest request;
+
+	pgraft_request_init(&request, PGRAFT_REQ_FAILOVER_HISTORY, false, "get the history of the database");
+	request.has_remarks = true;
+	return pgraft_return_set(fcinfo, &request, HISTORY_COLUMNS);
+}
+
+Datum
+pgraft_get_zones(PG_FUNCTION_ARGS)
+{
+	PgraftRequest request;
+
+	pgraft_request_init(&request, PGRAFT_REQ_ZONES, false, "get the zones");
+	return pgraft_return_set(fcinfo, &request, ZONE_COLUMNS);
+}
+
+/* For the history: the role that has logged in, as in the server's log. */
+static void
+add_caller(PgraftRequest *request)
+{
+	pgraft_add_remark(request, GetUserNameFromId(GetSessionUserId(), false));
+}
+
+/* Keeps this session of a primary through a switchover; see sessions.c. */
+static void
+spare_session(int64 for_ms)
+{
+	PgraftGate *gate = &pgraft_shared()->gate;
+	pid_t		spared = (pid_t) pg_atomic_read_u32(&gate->caller_pid);
+
+	if (RecoveryInProgress() || TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
+		(spared != MyProcPid && BackendPidGetProc(spared) != NULL &&
+		 pgraft_boot_ms() < (int64) pg_atomic_read_u64(&gate->caller_until_ms)))
+		return;
+	pg_atomic_write_u32(&gate->caller_pid, (uint32) MyProcPid);
+	pg_atomic_write_u64(&gate->caller_until_ms, (uint64) (pgraft_boot_ms() + for_ms));
 }
 
 /*
@@ -78,14 +142,26 @@ Datum
 pgraft_switchover(PG_FUNCTION_ARGS)
 {
 	PgraftRequest request;
+	volatile bool is_done = false;
 
 	pgraft_request_init(&request, PGRAFT_REQ_SWITCHOVER, true, "switch over");
 	if (PG_ARGISNULL(0))
 		pgraft_add_null(&request);
 	else
 		pgraft_add_int32(&request, PG_GETARG_INT32(0));
+	add_caller(&request);
 	release_snapshot();
-	PG_RETURN_BOOL(pgraft_call_bool(&request));
+	spare_session(pgraft_request_timeout_ms);
+	PG_TRY();
+	{
+		is_done = pgraft_call_bool(&request);
+	}
+	PG_FINALLY();
+	{
+		spare_session(ANSWER_MS);
+	}
+	PG_END_TRY();
+	PG_RETURN_BOOL(is_done);
 }
 
 Datum
@@ -95,8 +171,22 @@ pgraft_failover(PG_FUNCTION_ARGS)
 
 	pgraft_request_init(&request, PGRAFT_REQ_FAILOVER, true, "fail over");
 	pgraft_add_bool(&request, PG_GETARG_BOOL(0));
+	add_caller(&request);
 	release_snapshot();
 	PG_RETURN_BOOL(pgraft_call_bool(&request));
+}
+
+Datum
+pgraft_failover_by_text(PG_FUNCTION_ARGS)
+{
+	char	   *given = text_to_cstring(PG_GETARG_TEXT_PP(0));
+
+	if (atoi(given) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pgraft: the argument of pgraft_failover() is not a node, but whether commits may be lost"),
+				 errhint("pgraft_switchover(node) chooses the next primary. To accept the loss, write true.")));
+	return DirectFunctionCall1(pgraft_failover, DirectFunctionCall1(boolin, CStringGetDatum(given)));
 }
 
 /* Months have no fixed length, and no maintenance takes one. */
@@ -119,8 +209,14 @@ pgraft_maintenance(PG_FUNCTION_ARGS)
 
 	pgraft_request_init(&request, PGRAFT_REQ_MAINTENANCE, true, "begin or end maintenance");
 	pgraft_add_int64(&request, PG_ARGISNULL(0) ? 0 : milliseconds_of(PG_GETARG_INTERVAL_P(0)));
+	add_caller(&request);
 	if (!pgraft_call_nullable_int64(&request, &until_us))
+	{
+		ereport(NOTICE,
+				(errmsg("pgraft: automatic failover is on"),
+				 errhint("To suspend it, give a duration, as in pgraft_maintenance('10 min').")));
 		PG_RETURN_NULL();
+	}
 	PG_RETURN_TIMESTAMPTZ(pgraft_timestamp_of_unix_us(until_us));
 }
 
@@ -128,6 +224,7 @@ Datum
 pgraft_configure_failover(PG_FUNCTION_ARGS)
 {
 	PgraftRequest request;
+	bool		is_done;
 
 	pgraft_request_init(&request, PGRAFT_REQ_SET_FAILOVER, true, "configure failover");
 	if (PG_ARGISNULL(0))
@@ -146,7 +243,14 @@ pgraft_configure_failover(PG_FUNCTION_ARGS)
 		pgraft_add_null(&request);
 	else
 		pgraft_add_int64(&request, PG_GETARG_INT64(3));
-	PG_RETURN_BOOL(pgraft_call_bool(&request));
+	add_caller(&request);
+	is_done = pgraft_call_bool(&request);
+	if (!PG_ARGISNULL(2) && milliseconds_of(PG_GETARG_INTERVAL_P(2)) > LONG_FAILOVER_MS)
+		ereport(WARNING,
+				(errmsg("pgraft: a primary that fails is now replaced only after %s",
+						DatumGetCString(DirectFunctionCall1(interval_out, PG_GETARG_DATUM(2)))),
+				 errhint("Give a unit, as in '1500 ms': a number alone means seconds.")));
+	PG_RETURN_BOOL(is_done);
 }
 
 Datum

@@ -1,6 +1,7 @@
 /*
  * upstreams.c
- *	  Whether this server could follow each of the others, for pgraft.settings_check.
+ *	  Whether this server could follow each of the others, for pgraft.settings_check
+ *	  and for the regular check (checker.c).  The core is told the results of both.
  *
  * pg_hba.conf, the replication role and its password only show in a connection.  So
  * each server that may become the primary is connected to as a standby would do it,
@@ -83,6 +84,7 @@ typedef struct Libpq
 	char	   *(*value) (const void *result, int row, int column);
 	void		(*clear) (void *result);
 	void	   *connection;
+	bool		is_answered;	/* the server has taken the last connection, and not hung */
 } Libpq;
 
 /* The first row of an answer; all NULL if it has none. */
@@ -155,8 +157,10 @@ connect_to(Libpq *libpq, const char *conninfo)
 	int64		deadline_ns;
 	int			state = POLLING_WRITING;
 
+	CHECK_FOR_INTERRUPTS();
 	disconnect(libpq);
 	libpq->connection = libpq->start(conninfo);
+	libpq->is_answered = false;
 	deadline_ns = pgraft_now_ns() + CONNECT_LIMIT_MS * INT64CONST(1000000);
 	if (libpq->status(libpq->connection) == CONNECTION_IS_BAD)
 		state = POLLING_FAILED;
@@ -164,7 +168,11 @@ connect_to(Libpq *libpq, const char *conninfo)
 	{
 		if (!wait_for(libpq, state == POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,
 					  deadline_ns))
+		{
+			libpq->is_answered = false;
 			return psprintf("it did not accept a connection within %d ms", CONNECT_LIMIT_MS);
+		}
+		libpq->is_answered |= state == POLLING_READING;
 		state = libpq->poll(libpq->connection);
 	}
 	return state == POLLING_OK ? NULL : pchomp(libpq->error(libpq->connection));
@@ -202,7 +210,7 @@ ask(const Libpq *libpq, const char *query, Row *row)
 
 /* What a session on the other server shows; returns how many findings that are. */
 static int32
-check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings)
+check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings, char **higher_limits)
 {
 	Row			higher;
 	Row			missing = {0};
@@ -213,6 +221,7 @@ check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings)
 
 	if (error == NULL)
 		error = ask(libpq, MISSING_GRANTS, &missing);
+	*higher_limits = higher.values[0];
 	if (higher.values[0] != NULL)
 		findings[count++] = (PgraftFinding) {
 			.subject = "replication",
@@ -253,22 +262,51 @@ as_client(const char *conninfo)
 					has_transaction_timeout ? " -c transaction_timeout=0" : "");
 }
 
+/* libpq does not tell the cause of a failure but in words, which may be translated. */
+static char *
+advice_to_follow(const Libpq *libpq, int32 node_id, const char *error)
+{
+	if (strstr(error, "invalid connection option") != NULL || strstr(error, "certificate") != NULL)
+		return "Correct \"pgraft.replication_conninfo\" on this server, and the files that it names.";
+	if (!libpq->is_answered)
+		return psprintf("On node %d, check \"listen_addresses\", \"pgraft.replication_address\" and the firewall.",
+						node_id);
+	if (strstr(error, "password") != NULL && strstr(error, "pg_hba.conf") == NULL)
+		return "The password file in \"pgraft.replication_conninfo\" must exist on this server, have mode 0600, and contain the role's password.";
+	return psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
+					node_id);
+}
+
+static void
+add_result(PgraftRequest *results, int32 node_id, PgraftReach reach, const char *reason)
+{
+	pgraft_add_int32(results, node_id);
+	pgraft_add_int32(results, reach);
+	pgraft_add_remark(results, reason);
+}
+
 /* Connects as a standby, and then as pg_rewind; returns how many findings there are. */
 static int32
-try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *findings)
+try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *findings,
+			 PgraftRequest *results)
 {
-	char	   *error;
+	char	   *error = connect_to(libpq, conninfo);
+	char	   *higher_limits = NULL;
+	int32		count;
 
-	if ((error = connect_to(libpq, conninfo)) != NULL)
+	if (error != NULL)
+	{
 		findings[0] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
 			.text = psprintf("this server could not follow node %d if that became the primary: %s",
 							 node_id, error),
-			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
-							   node_id)
+			.advice = advice_to_follow(libpq, node_id, error)
 		};
-	else if ((error = connect_to(libpq, as_client(conninfo))) != NULL)
+		add_result(results, node_id, libpq->is_answered ? PGRAFT_REACH_REFUSED : PGRAFT_REACH_NONE, error);
+		return 1;
+	}
+	if ((error = connect_to(libpq, as_client(conninfo))) != NULL)
 		findings[0] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
@@ -277,7 +315,13 @@ try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *f
 			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"postgres\" from this server, and the role needs the privilege CONNECT on it.",
 							   node_id)
 		};
-	return error != NULL ? 1 : check_in_session(libpq, node_id, findings);
+	count = error != NULL ? 1 : check_in_session(libpq, node_id, findings, &higher_limits);
+	if (higher_limits != NULL)
+		add_result(results, node_id, PGRAFT_REACH_REFUSED, psprintf("it has lower limits than %s", higher_limits));
+	else
+		add_result(results, node_id, count == 0 ? PGRAFT_REACH_COMPLETE : PGRAFT_REACH_PARTIAL,
+				   count == 0 ? "" : findings[0].text);
+	return count;
 }
 
 /*
@@ -290,6 +334,7 @@ pgraft_try_upstreams(int32 *count)
 	/* Static, because it changes between PG_TRY and an error. */
 	static Libpq libpq;
 	PgraftRequest request;
+	PgraftRequest results;
 	PgraftResponse response;
 	PgraftFinding *findings;
 
@@ -299,6 +344,7 @@ pgraft_try_upstreams(int32 *count)
 	pgraft_request_init(&request, PGRAFT_REQ_UPSTREAMS, false, "find the other servers");
 	pgraft_call(&request, UPSTREAM_COLUMNS, &response);
 	findings = palloc0(sizeof(PgraftFinding) * (MOST_FINDINGS * response.rows + 1));
+	pgraft_request_init(&results, PGRAFT_REQ_UPSTREAM_RESULTS, false, "report on the other servers");
 	PG_TRY();
 	{
 		for (uint32 row = 0; row < response.rows; row++)
@@ -307,7 +353,7 @@ pgraft_try_upstreams(int32 *count)
 			int32		node_id = pgraft_next_int32(&response, &isnull);
 			char	   *conninfo = text_to_cstring(pgraft_next_text(&response, &isnull));
 
-			*count += try_upstream(&libpq, node_id, conninfo, &findings[*count]);
+			*count += try_upstream(&libpq, node_id, conninfo, &findings[*count], &results);
 		}
 	}
 	PG_FINALLY();
@@ -315,5 +361,6 @@ pgraft_try_upstreams(int32 *count)
 		disconnect(&libpq);
 	}
 	PG_END_TRY();
+	(void) pgraft_call_bool(&results);
 	return findings;
 }

@@ -37,6 +37,31 @@ next_record(XLogRecPtr end)
 }
 
 /*
+ * Whether a whole record lies between two positions.  What cannot be read may be one.
+ */
+bool
+pgraft_has_whole_record(XLogRecPtr end, XLogRecPtr upto, TimeLineID timeline, TimeLineID earlier)
+{
+	XLogRecPtr	start = next_record(end);
+	uint32		length;
+	uint64		headers;
+	int			fd;
+	bool		is_read;
+
+	if (upto < start + SizeOfXLogRecord)
+		return false;
+	fd = pgraft_open_wal(start, timeline, O_RDONLY);
+	fd = fd >= 0 ? fd : pgraft_open_wal(start, earlier, O_RDONLY);
+	is_read = fd >= 0 &&
+		pread(fd, &length, sizeof(length), XLogSegmentOffset(start, wal_segment_size)) == sizeof(length);
+	if (fd >= 0)
+		close(fd);
+	headers = ((upto - 1) / XLOG_BLCKSZ - start / XLOG_BLCKSZ) * SizeOfXLogShortPHD +
+		((upto - 1) / wal_segment_size - start / wal_segment_size) * (SizeOfXLogLongPHD - SizeOfXLogShortPHD);
+	return !is_read || (length >= SizeOfXLogRecord && start + length + headers <= upto);
+}
+
+/*
  * Whether what follows the WAL that was replayed is such a record.  PostgreSQL asks for
  * the next file only after this one's last page; a file that is used again has a page of
  * an earlier position there.  A record's length does not count the headers of the pages

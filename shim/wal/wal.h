@@ -64,6 +64,8 @@ extern XLogRecPtr pgraft_find_end_of_wal(XLogRecPtr start, TimeLineID timeline);
 
 /* ---- torn_record.c ---- */
 
+extern bool pgraft_has_whole_record(XLogRecPtr end, XLogRecPtr upto, TimeLineID timeline,
+									TimeLineID earlier);
 extern bool pgraft_is_torn(XLogRecPtr end, TimeLineID timeline, bool is_waiting);
 extern bool pgraft_cut_torn_record(XLogRecPtr end, TimeLineID timeline);
 

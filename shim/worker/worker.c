@@ -230,7 +230,7 @@ reload(void)
 	int32		status;
 
 	ConfigReloadPending = false;
-	ProcessConfigFile(PGC_SIGHUP);
+	pgraft_reload_settings();
 	caller = MemoryContextSwitchTo(scratch);
 	fill_config(&config);
 	pgraft_block_signals(&old);
@@ -404,6 +404,8 @@ carry_out_orders(void)
 		if (status != PGRAFT_OK)
 			return;
 
+		if (order.code == PGRAFT_ORDER_CHECK_UPSTREAMS)
+			pgraft_start_checker();
 		pgraft_execute_order(&order, &seen);
 		is_last = order.code == PGRAFT_ORDER_JOIN && !is_leaving && has_role(&order) &&
 			pgraft_may_rejoin(&order, &seen) && pgraft_prepare_standby(&order, &seen);

@@ -9,6 +9,10 @@
 
 #include "replication/replication.h"
 
+/* ---- checker.c ---- */
+
+extern void pgraft_start_checker(void);
+
 /* ---- worker.c ---- */
 
 extern void pgraft_register_worker(void);

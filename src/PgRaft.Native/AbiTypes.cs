@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 10;
+    public const uint Version = 11;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -24,6 +24,7 @@ internal enum AbiOrder
     EndSessions = 4,
     Join = 5,
     SetTokens = 6,
+    CheckUpstreams = 7,
 }
 
 internal enum AbiLogLevel
@@ -102,6 +103,7 @@ internal unsafe struct PgraftConfig
     public byte* DatabaseNonce;
     public int DatabaseNonceBytes;
     public int AuthenticateMembers;
+    public byte* Zone;
 }
 
 [StructLayout(LayoutKind.Sequential)]
@@ -149,6 +151,9 @@ internal unsafe struct PgraftDatabase
     public int IsRecovered;
     public int Unarchived;
     public int NeededTimeline;
+    public int HasSettingsError;
+    public int HasLowLimits;
+    public int ServerVersion;
     public int Status;
     public int StandbyCount;
     public fixed int Standbys[Abi.MaxStandbys];

@@ -49,7 +49,8 @@ internal static unsafe class ConfigReader
             DatabaseDirectory = CText.Read(config->DatabaseDir),
             Database = new DatabaseOptions(
                 config->ManageReplication != 0, config->FailoverPriority,
-                CText.Read(config->ReplicationAddress), CText.Read(config->ReplicationConninfo)),
+                CText.Read(config->ReplicationAddress), CText.Read(config->ReplicationConninfo),
+                CText.Read(config->Zone)),
             Answers = ReadAnswers(config),
         };
         return options.Checked();

@@ -78,6 +78,9 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
     public Task<ServerState> EndSessionsAsync() =>
         RunAsync(new PgraftOrder { Code = (int)AbiOrder.EndSessions });
 
+    public Task<ServerState> CheckUpstreamsAsync() =>
+        RunAsync(new PgraftOrder { Code = (int)AbiOrder.CheckUpstreams });
+
     public Task<ServerState> JoinAsync(JoinKind how, long epoch, string source)
     {
         var order = OrderOf(AbiOrder.Join, new RoleSettings(epoch), source);
@@ -199,6 +202,9 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             IsDelayed = seen->IsDelayed != 0,
             IsRecovered = seen->IsRecovered != 0,
             Unarchived = seen->Unarchived,
+            HasSettingsError = seen->HasSettingsError != 0,
+            HasLowLimits = seen->HasLowLimits != 0,
+            Version = seen->ServerVersion,
         };
     }
 

@@ -36,6 +36,7 @@ public class LayoutTests
         ["PgraftRequestCode"] = (typeof(RequestCode), "PGRAFT_REQ_"),
         ["PgraftOrderCode"] = (typeof(AbiOrder), "PGRAFT_ORDER_"),
         ["PgraftKeyMode"] = (typeof(KeyMode), "PGRAFT_KEY_"),
+        ["PgraftReach"] = (typeof(Reach), "PGRAFT_REACH_"),
         ["PgraftJoin"] = (typeof(JoinKind), "PGRAFT_JOIN_"),
         ["PgraftServerRole"] = (typeof(ServerRole), "PGRAFT_SERVER_"),
         ["PgraftValueTag"] = (typeof(ValueTag), "PGRAFT_VALUE_"),

@@ -68,6 +68,10 @@ public sealed class ArchivedWalTests : ServerTest
             return standby.Log().Contains($"log file \"{last}\"", StringComparison.Ordinal);
         });
         File.Delete(HoldOf(next));
+
+        // While it is managed, it connects only where its member has told it to.
+        standby.Settings["pgraft.manage_replication"] = "off";
+        await standby.ReloadAsync();
         await Poll.UntilAsync("the standby is refused a stream", async () =>
         {
             await standby.ExecuteAsync(
@@ -75,6 +79,9 @@ public sealed class ArchivedWalTests : ServerTest
             await standby.ExecuteAsync("SELECT pg_reload_conf()");
             return standby.Log().Contains("this server has diverged", StringComparison.Ordinal);
         });
+
+        standby.Settings["pgraft.manage_replication"] = "on";
+        await standby.ReloadAsync();
 
         // The first start follows a crash of the worker, and has the same postmaster.
         await standby.ExecuteAsync("CHECKPOINT");

@@ -29,4 +29,22 @@ public sealed class ExtensionUpdateTests : ServerTest
         Assert.Contains("view pgraft.cluster", updated);
         Assert.DoesNotContain("view pgraft.cluster", before);
     }
+
+    [Fact]
+    public async Task A_role_that_was_granted_the_views_of_1_1_keeps_them()
+    {
+        var server = await NewServerAsync();
+        await server.StartAsync();
+        await server.ExecuteAsync("""
+            CREATE EXTENSION pgraft VERSION '1.1'; CREATE ROLE "the watcher";
+            GRANT EXECUTE ON FUNCTION pgraft.get_cluster(), pgraft.get_failover() TO "the watcher";
+            ALTER EXTENSION pgraft UPDATE
+            """);
+
+        Assert.Equal(["True|True|False"], await server.RowsAsync("""
+            SELECT has_function_privilege('the watcher', 'pgraft.get_zones()', 'EXECUTE'),
+                has_function_privilege('the watcher', 'pgraft.get_failover_state()', 'EXECUTE'),
+                has_function_privilege('the watcher', 'pgraft.get_database()', 'EXECUTE')
+            """));
+    }
 }

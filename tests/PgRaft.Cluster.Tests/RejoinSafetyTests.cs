@@ -109,7 +109,9 @@ public sealed class RejoinSafetyTests : ServerTest
         int worker = old.WorkerPid;
         ServerProcesses.Kill(worker);
         await old.WaitForAnotherWorkerAsync(worker);
-        await cluster.FollowedAsync(next);
+        await next.ExecuteAsync("INSERT INTO probe VALUES (7)");
+        await Poll.UntilAsync("it follows", () => old.ScalarAsync<bool>(
+            "SELECT count(*) = 1 FROM probe WHERE i = 7"));
     }
 
     private static Task StartPlainAsync(TestServer server)

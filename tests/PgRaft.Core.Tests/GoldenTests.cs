@@ -145,6 +145,15 @@ public class GoldenTests
         Assert.Equal(CommandDecodeStatus.Ok, Command.TryDecode(bytes, out var command));
         Assert.True(FailoverStateFormat.TryDecode(command.Value, out var state));
         Assert.Equal([new(3, 0x2000028), new Resumption(7, 0x30001d0)], state.Resumptions);
+        Assert.Equal([new(1, "A"), new MemberZone(3, "eu west")], state.Zones);
+        Assert.True(state is { AreStandbysAutomatic: true, IsFailoverAfterChosen: true });
+        Assert.Equal(
+            "switchover from node 2 to node 1 in epoch 6, ordered by Zoë on node 2: as requested; "
+                + "WAL at 0/3000100 before and 0/3000158 after, no writes for 0.31 s",
+            $"{state.Events[0]}");
+        Assert.Equal(
+            (12L, 1_766_000_001_000, EventKind.Failover, null),
+            (state.OpenEvent, state.Events[1].AtMs, state.Events[1].Kind, state.Events[1].PauseMs));
         AssertGolden("failover_v4", CommandEncoder.Failover(state, 4));
         AssertGolden("failover_v3", CommandEncoder.Failover(state, 3));
     }

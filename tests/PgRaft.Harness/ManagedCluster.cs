@@ -22,18 +22,20 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     /// <param name="copyOptions">Options of pg_basebackup for each standby.</param>
     /// <param name="placeOf">Where each member lives, by node id.</param>
     /// <param name="walDiskOf">Where its WAL lies; null is with its data.</param>
+    /// <param name="hasDefaults">Otherwise failover_after is 3 s, which a machine that runs several
+    /// clusters keeps more easily.</param>
     public static async Task<ManagedCluster> StartAsync(
         int size = 3, Action<TestServer>? configure = null,
         Func<TestServer, Task>? prepare = null,
         Func<TestServer, string[]>? copyOptions = null, Func<int, ServerPlace>? placeOf = null,
-        Func<int, SmallDisk?>? walDiskOf = null)
+        Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false)
     {
         var cluster = new ManagedCluster(new TestCluster());
         try
         {
             await cluster.MakeServersAsync(
                 size, configure, prepare, copyOptions, placeOf, walDiskOf ?? (_ => null));
-            await cluster.ManageAsync();
+            await cluster.ManageAsync(hasDefaults);
             return cluster;
         }
         catch (Exception e)
@@ -196,7 +198,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
         configure?.Invoke(server);
     }
 
-    private async Task ManageAsync()
+    private async Task ManageAsync(bool hasDefaults)
     {
         foreach (var server in Servers.Servers)
         {
@@ -204,6 +206,12 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             await server.ReloadAsync();
         }
 
+        await Poll.UntilAsync(
+            "management has begun",
+            () => Servers[1].ScalarAsync<bool>(
+                hasDefaults
+                    ? "SELECT epoch > 0 FROM pgraft.failover"
+                    : "SELECT pgraft_configure_failover(failover_after => '3 s')"));
         await FollowedAsync(Servers[1]);
 
         // It has begun alone, and cannot be replaced before.

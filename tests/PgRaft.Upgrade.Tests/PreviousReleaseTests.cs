@@ -109,6 +109,17 @@ public sealed class PreviousReleaseTests : ServerTest
             await primary.RowsAsync(
                 "SELECT extversion, own.mode, standbys_in_force "
                     + "FROM pg_extension, own, pgraft.failover WHERE extname = 'pgraft'"));
+        Assert.Equal(
+            ["00:00:03|False|notice"],
+            await primary.RowsAsync(
+                "SELECT failover_after, standbys_automatic, severity FROM pgraft.failover, "
+                    + "pgraft.settings_check WHERE name = 'failover_after'"));
+        await primary.ExecuteAsync("SELECT pgraft_configure_failover(standbys => 0)");
+        Assert.Equal(
+            ["rules|True"],
+            await primary.RowsAsync(
+                "SELECT kind, cause LIKE '%(automatic)%' FROM pgraft.failover_history "
+                    + "WHERE kind = 'rules'"));
     }
 
     private static async Task AuthenticateAsync(

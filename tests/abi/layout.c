@@ -97,6 +97,7 @@ print_config(void)
 	FIELD(PgraftConfig, database_nonce);
 	FIELD(PgraftConfig, database_nonce_bytes);
 	FIELD(PgraftConfig, authenticate_members);
+	FIELD(PgraftConfig, zone);
 }
 
 static void
@@ -248,6 +249,10 @@ print_request_codes(void)
 	CONSTANT(PGRAFT_REQ_DETACH);
 	CONSTANT(PGRAFT_REQ_GET_FAILOVER);
 	CONSTANT(PGRAFT_REQ_UPSTREAMS);
+	CONSTANT(PGRAFT_REQ_UPSTREAM_RESULTS);
+	CONSTANT(PGRAFT_REQ_DATABASE_STATUS);
+	CONSTANT(PGRAFT_REQ_FAILOVER_HISTORY);
+	CONSTANT(PGRAFT_REQ_ZONES);
 }
 
 static void
@@ -307,6 +312,9 @@ print_database(void)
 	FIELD(PgraftDatabase, is_recovered);
 	FIELD(PgraftDatabase, unarchived);
 	FIELD(PgraftDatabase, needed_timeline);
+	FIELD(PgraftDatabase, has_settings_error);
+	FIELD(PgraftDatabase, has_low_limits);
+	FIELD(PgraftDatabase, server_version);
 	FIELD(PgraftDatabase, status);
 	FIELD(PgraftDatabase, standby_count);
 	FIELD(PgraftDatabase, standbys);
@@ -324,6 +332,11 @@ print_order_codes(void)
 	CONSTANT(PGRAFT_ORDER_END_SESSIONS);
 	CONSTANT(PGRAFT_ORDER_JOIN);
 	CONSTANT(PGRAFT_ORDER_SET_TOKENS);
+	CONSTANT(PGRAFT_ORDER_CHECK_UPSTREAMS);
+	CONSTANT(PGRAFT_REACH_COMPLETE);
+	CONSTANT(PGRAFT_REACH_PARTIAL);
+	CONSTANT(PGRAFT_REACH_REFUSED);
+	CONSTANT(PGRAFT_REACH_NONE);
 }
 
 static void

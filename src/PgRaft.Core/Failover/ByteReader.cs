@@ -1,6 +1,8 @@
 // Reads the fields of the failover state, and checks their ranges.
 // Threading: one caller. Failure: none is thrown; HasFailed stays set.
 using System.Buffers.Binary;
+using System.Text;
+using System.Text.Unicode;
 
 namespace PgRaft.Core.Failover;
 
@@ -24,6 +26,13 @@ internal ref struct ByteReader(ReadOnlySpan<byte> bytes)
         byte value = bytes.IsEmpty ? (byte)0 : bytes[0];
         Require(value <= most);
         return HasFailed ? (byte)0 : value;
+    }
+
+    public string Text(byte mostBytes)
+    {
+        var bytes = Take(Byte(mostBytes));
+        Require(Utf8.IsValid(bytes) && !bytes.Contains((byte)0));
+        return HasFailed ? "" : Encoding.UTF8.GetString(bytes);
     }
 
     public int UInt16(int least)

@@ -2,6 +2,7 @@
 // Threading: one caller. Failure: OverflowException for a value that does not fit its field.
 using System.Buffers;
 using System.Buffers.Binary;
+using System.Text;
 
 namespace PgRaft.Core.Failover;
 
@@ -12,6 +13,12 @@ internal sealed class ByteWriter
     public byte[] ToArray() => _bytes.WrittenSpan.ToArray();
 
     public void Byte(int value) => _bytes.Write([checked((byte)value)]);
+
+    public void Text(string text)
+    {
+        Byte(Encoding.UTF8.GetByteCount(text));
+        Encoding.UTF8.GetBytes(text, _bytes);
+    }
 
     public void UInt16(int value)
     {

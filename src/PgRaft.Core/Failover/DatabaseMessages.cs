@@ -125,6 +125,48 @@ public sealed record DatabaseReport
 
     /// <summary>What its WAL receiver connects with; 0 = nothing.</summary>
     public ulong Token { get; init; }
+
+    /// <summary>pgraft.zone; null = none.</summary>
+    public string? Zone { get; init; }
+
+    /// <summary>Why it would take long to become the primary, or fail to; null = no reason.
+    /// </summary>
+    public string? Unfit { get; init; }
+
+    /// <summary>What it has found when it last connected to the others.</summary>
+    public UpstreamCheck[]? Checks { get; init; }
+
+    /// <summary>An operator has had it hand Raft leadership to the present leader.</summary>
+    public bool HasChosenLeader { get; init; }
+}
+
+/// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in
+/// the ABI.</summary>
+public enum Reach
+{
+    /// <summary>It could follow it, and be rewound from it.</summary>
+    Complete = 0,
+
+    /// <summary>It could follow it, but not be rewound or copied.</summary>
+    Partial = 1,
+
+    /// <summary>The server does not admit it as a standby, or has higher limits.</summary>
+    Refused = 2,
+
+    /// <summary>Nothing answers.</summary>
+    None = 3,
+}
+
+/// <summary>What a member has found when it connected to another's server.</summary>
+/// <param name="NodeId">Whose.</param>
+/// <param name="Reach">How far it got.</param>
+/// <param name="Times">How often in a row.</param>
+/// <param name="Finding">What is wrong, for people; null = nothing.</param>
+public sealed record UpstreamCheck(int NodeId, Reach Reach, int Times, string? Finding = null)
+{
+    /// <summary>Whether it could not follow. Once may be a restart, or a busy moment.</summary>
+    [JsonIgnore]
+    public bool HasFailed => Reach >= Reach.Refused && Times > 1;
 }
 
 /// <summary>The leader's answer.</summary>
@@ -169,6 +211,9 @@ public sealed record DatabaseAnswer
     /// <summary>Of the members that the leader has heard; null from a leader of release 1.1.
     /// </summary>
     public MemberToken[]? Tokens { get; init; }
+
+    /// <summary>The database as a whole; null from a leader of release 1.1.</summary>
+    public DatabaseStatus? Status { get; init; }
 }
 
 /// <summary>What a primary knows a member's WAL receiver by; 0 = by its name alone.</summary>

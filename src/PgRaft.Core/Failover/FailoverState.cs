@@ -41,6 +41,9 @@ public enum SyncMode
 /// <param name="Lsn">Where its WAL ended at its start.</param>
 public readonly record struct Resumption(long Epoch, ulong Lsn);
 
+/// <summary>Where a member's server stands: pgraft.zone.</summary>
+public readonly record struct MemberZone(int NodeId, string Zone);
+
 /// <summary>The replicated state of a managed database.</summary>
 public sealed record FailoverState
 {
@@ -49,6 +52,15 @@ public sealed record FailoverState
 
     /// <summary>Beyond so many resumptions the oldest is forgotten.</summary>
     public const int MostResumptions = 32;
+
+    /// <summary>So many events are kept.</summary>
+    public const int MostEvents = 100;
+
+    /// <summary>The longest name of a zone, in bytes of UTF-8.</summary>
+    public const int MostZoneBytes = 63;
+
+    /// <summary>That of new clusters; those of release 1.1 began with 3 s.</summary>
+    public const int DefaultFailoverAfterMs = 1500;
 
     /// <summary>For <see cref="PausedUntilMs"/> while management is switched off on the primary:
     /// the last moment of the year 9999.</summary>
@@ -88,6 +100,12 @@ public sealed record FailoverState
     /// <summary>How many standbys must have a commit, if there are as many.</summary>
     public int NeededStandbys { get; init; } = 1;
 
+    /// <summary>Whether that number follows the failures that the members tolerate.</summary>
+    public bool AreStandbysAutomatic { get; init; }
+
+    /// <summary>False while failover_after is the default of release 1.1.</summary>
+    public bool IsFailoverAfterChosen { get; init; }
+
     /// <summary>How long a member may be silent before it is replaced.</summary>
     public int FailoverAfterMs { get; init; } = 3000;
 
@@ -103,6 +121,42 @@ public sealed record FailoverState
 
     /// <summary>Oldest first.</summary>
     public IReadOnlyList<Resumption> Resumptions { get; init; } = [];
+
+    /// <summary>Of the members that have one, by node id.</summary>
+    public IReadOnlyList<MemberZone> Zones { get; init; } = [];
+
+    /// <summary>The last ones, oldest first.</summary>
+    public IReadOnlyList<FailoverEvent> Events { get; init; } = [];
+
+    /// <summary>The number of the event whose pause of writes is not over; 0 = none.</summary>
+    public long OpenEvent { get; init; }
+
+    /// <summary>For how long a member may be without a leader before it draws conclusions: an
+    /// election is over by then.</summary>
+    public int WithoutLeaderMs => Math.Max(FailoverAfterMs, 3000);
+
+    /// <summary>As many standbys as members may fail: one of them is left with each commit.
+    /// </summary>
+    public static int StandbysFor(int members) => Math.Max(1, (members - 1) / 2);
+
+    /// <summary>Null if a member has none.</summary>
+    public string? ZoneOf(int nodeId)
+    {
+        for (int i = 0; i < Zones.Count; i++)
+        {
+            if (Zones[i].NodeId == nodeId)
+            {
+                return Zones[i].Zone;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Whether two members are known to be in different zones.</summary>
+    public bool AreApart(int one, int other) =>
+        ZoneOf(one) is { } here && ZoneOf(other) is { } there
+        && !here.Equals(there, StringComparison.OrdinalIgnoreCase);
 
     /// <summary>From where a server's WAL only looks like the cluster's, because a primary has
     /// resumed there since the server was last compared; 0 = from nowhere.</summary>

@@ -6,10 +6,8 @@
 //             | quorum… | u8 next_count | quorum… | section…
 //   timeline  i32 number | i64 origin | u64 start_lsn
 //   quorum    u16 primary | u8 needed | u8 standby_count | u16 standby…
-//   section   u8 1 | u8 count | (i64 epoch | u64 lsn)…                               resumptions
 //
-// Sections exist since data version 4, in ascending order. An empty one is left out, so a state
-// without any has the same bytes and the same hash in every version.
+// Sections exist since data version 4 (FailoverSections).
 // All integers little-endian. Another field needs a new data version (DataVersions).
 // Threading: pure. Failure: what is no state is not decoded; it may come from a peer or a disk.
 using System.Diagnostics.CodeAnalysis;
@@ -20,15 +18,13 @@ namespace PgRaft.Core.Failover;
 public static class FailoverStateFormat
 {
     /// <summary>More than any state takes.</summary>
-    public const int MaxBytes = 128 * 1024;
+    public const int MaxBytes = 192 * 1024;
 
     /// <summary>Timelines that a history can have: a failover every day for ten years.</summary>
     public const int MostTimelines = 4000;
 
     /// <summary>Standbys in one quorum.</summary>
     public const int MostStandbys = 64;
-
-    private const byte ResumptionsSection = 1;
 
     /// <summary>Encodes a state, without what a data version cannot hold.</summary>
     /// <exception cref="ArgumentOutOfRangeException">It has more timelines, quorums or standbys
@@ -62,7 +58,7 @@ public static class FailoverStateFormat
         Write(bytes, state.Next is { } next ? [next] : []);
         if (version >= DataVersions.WithFailoverSections)
         {
-            WriteSections(bytes, state);
+            FailoverSections.Write(bytes, state);
         }
 
         return bytes.ToArray();
@@ -89,8 +85,8 @@ public static class FailoverStateFormat
             History = ReadHistory(ref reader),
             Quorums = ReadQuorums(ref reader, 1, FailoverState.MostQuorums + 1),
             Next = ReadQuorums(ref reader, 0, 1).FirstOrDefault(),
-            Resumptions = reader.Skips(ResumptionsSection) ? ReadResumptions(ref reader) : [],
         };
+        state = FailoverSections.Read(ref reader, state);
         if (!reader.IsWhole)
         {
             state = null;
@@ -113,32 +109,6 @@ public static class FailoverStateFormat
                 bytes.UInt16(standby);
             }
         }
-    }
-
-    private static void WriteSections(ByteWriter bytes, FailoverState state)
-    {
-        if (state.Resumptions.Count > 0)
-        {
-            bytes.Byte(ResumptionsSection);
-            bytes.Byte(state.Resumptions.Count);
-            foreach (var (epoch, lsn) in state.Resumptions)
-            {
-                bytes.Int64(epoch);
-                bytes.Int64((long)lsn);
-            }
-        }
-    }
-
-    private static Resumption[] ReadResumptions(ref ByteReader reader)
-    {
-        var all = new Resumption[reader.Byte(FailoverState.MostResumptions)];
-        reader.Require(all.Length > 0);
-        for (int i = 0; i < all.Length; i++)
-        {
-            all[i] = new Resumption(reader.Int64(1), (ulong)reader.Int64(long.MinValue));
-        }
-
-        return all;
     }
 
     private static TimelineHistory ReadHistory(ref ByteReader reader)

@@ -59,6 +59,20 @@ public sealed record MemberObservation
 
     /// <summary>It has restarted since it reported in this epoch.</summary>
     public bool HasWithdrawn { get; init; }
+
+    /// <summary>This leader has not heard it yet. It is waited for and stays in the quorum, but
+    /// nothing is begun that needs it.</summary>
+    public bool IsUnknown { get; init; }
+
+    /// <summary>Why it would take long to become a primary that others follow; null = no reason.
+    /// </summary>
+    public string? Unfit { get; init; }
+
+    /// <summary>WAL that it has, and has not replayed.</summary>
+    public long BacklogBytes { get; init; }
+
+    /// <summary>Whether it would take over at once.</summary>
+    public bool IsReady => Priority > 0 && Unfit is null && !IsDelayed;
 }
 
 /// <summary>The primary of a running epoch as it has described itself.</summary>
@@ -71,10 +85,12 @@ public sealed record MemberObservation
 /// </param>
 /// <param name="HasProblem">It works, and another had better be the primary soon.</param>
 /// <param name="IsRestarted">Its server has started again, and waits to be compared.</param>
+/// <param name="Rescuer">Its commits lack standbys that this one, a node id, could reach; 0 = no
+/// such thing.</param>
 public sealed record PrimaryObservation(
     long RenewedMs, SyncQuorum? InForce, ulong WalEndLsn, bool IsLeaving = false,
     bool IsDrained = false, bool IsStalled = false, bool HasProblem = false,
-    bool IsRestarted = false);
+    bool IsRestarted = false, int Rescuer = 0);
 
 /// <summary>All that the leader has heard.</summary>
 /// <param name="NowMs">Its clock.</param>
@@ -88,7 +104,12 @@ public sealed record PrimaryObservation(
 public sealed record LeaderObservations(
     long NowMs, long PermitsEndMs, IReadOnlyList<MemberObservation> Members,
     PrimaryObservation? Primary = null, long ReportDeadlineMs = 0, bool IsPaused = false,
-    long RestartDeadlineMs = 0);
+    long RestartDeadlineMs = 0)
+{
+    /// <summary>Whether a member has not been silent for too long.</summary>
+    public bool Hears(FailoverState state, MemberObservation member) =>
+        NowMs - member.HeardMs <= state.FailoverAfterMs;
+}
 
 /// <summary>A member's own server.</summary>
 public sealed record ServerObservation

@@ -18,6 +18,9 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
 {
     private const int TickMs = 50;
 
+    // What the database survives is worked out at most so often.
+    private const int StatusMs = 200;
+
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private readonly PrimaryContact _contact = new();
@@ -25,10 +28,24 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
     private readonly Alarm _alarm = new();
     private LeaderState? _leader;
     private long _term;
+    private (FailoverState State, long AtMs, DatabaseStatus Value)? _status;
+    private long _chosenTerm;
+    private volatile bool _isLeaderCurrent;
+    private volatile Task _yielding = Task.CompletedTask;
     private Task _deciding = Task.CompletedTask;
 
     public static long NowMs =>
         TimeProvider.System.GetTimestamp() / (TimeProvider.System.TimestampFrequency / 1000);
+
+    /// <summary>As far as this node has applied the log; null = replication is not managed.
+    /// </summary>
+    public FailoverState? State => state.Failover;
+
+    /// <summary>Whether replication is managed, and the leader is this node or has answered it as
+    /// release 1.2 does. It then takes the callers of orders, and changes of members from others.
+    /// </summary>
+    public bool IsLeaderCurrent =>
+        state.Failover is not null && (_isLeaderCurrent || node.Status.Role == NodeRole.Leader);
 
     public async ValueTask DisposeAsync()
     {
@@ -48,16 +65,52 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
         "Switch on \"pgraft.manage_replication\" for every member, and reload their "
             + "configuration.");
 
+    /// <summary>An operator moves leadership away from this node. The next leader keeps it, also if
+    /// it is the primary.</summary>
+    public async Task TransferAsync(int targetId, CancellationToken token)
+    {
+        Volatile.Write(ref _chosenTerm, node.Status.Term + 1);
+        try
+        {
+            await node.TransferLeadershipAsync(targetId, token).ConfigureAwait(false);
+        }
+        catch (PgraftException e) when (e.Code != StatusCode.OutcomeUnknown)
+        {
+            Volatile.Write(ref _chosenTerm, 0);
+            throw;
+        }
+    }
+
+    /// <summary>Returns when this node is not handing leadership over unasked, which would refuse
+    /// an operator's change.</summary>
+    /// <exception cref="PgraftException">It has done so meanwhile.</exception>
+    public async ValueTask AwaitPlacementAsync()
+    {
+        await _yielding.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (node.Status.Role != NodeRole.Leader)
+        {
+            throw new PgraftException(StatusCode.NotLeader, "another member leads now");
+        }
+    }
+
     /// <summary>Tells the leader what this member's server is like, whichever node that is.
     /// </summary>
     public async ValueTask<DatabaseAnswer> AskAsync(DatabaseReport report, CancellationToken token)
     {
         if (node.Status.Role == NodeRole.Leader)
         {
+            // It hands over only to a member of this release.
+            _isLeaderCurrent = true;
             return await AnswerAsync(report, token).ConfigureAwait(false);
         }
 
+        if (node.Status.Term == Volatile.Read(ref _chosenTerm))
+        {
+            report = report with { HasChosenLeader = true };
+        }
+
         var answer = await ReportExchange.SendAsync(node, report, token).ConfigureAwait(false);
+        _isLeaderCurrent = answer.Status is not null;
         lock (_gate)
         {
             _contact.OnAnswer(answer, node.LeaderId, state.Failover, NowMs);
@@ -83,6 +136,7 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
             (leader, cluster) => leader.OnReport(report, cluster, NowMs) with
             {
                 Members = cluster.State is null ? null : RowsOf(leader, cluster),
+                Status = cluster.State is null ? null : StatusOf(leader, cluster),
             },
             term);
         _alarm.Ring();
@@ -152,7 +206,12 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
         }
         else if (order.MustYield)
         {
-            await YieldAsync().ConfigureAwait(false);
+            await YieldAsync(0).ConfigureAwait(false);
+        }
+        else if (order.NextLeader != 0)
+        {
+            logger.LeadsElsewhere(order.NextLeader);
+            await (_yielding = YieldAsync(order.NextLeader)).ConfigureAwait(false);
         }
         else if (order.Reason is { } reason)
         {
@@ -179,6 +238,7 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
             if (proposal.Result.Matched)
             {
                 FailoverLog.Write(logger, before, order.Proposal!, order.Reason ?? "");
+                _ = AnnounceAsync();
             }
 
             return proposal.Result.Matched;
@@ -192,6 +252,31 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
 
     private static DatabaseRow[] RowsOf(LeaderState leader, ClusterView cluster) =>
         [.. cluster.Members.Select(id => MemberRows.Of(leader, cluster.State!, id, NowMs))];
+
+    private DatabaseStatus StatusOf(LeaderState leader, ClusterView cluster)
+    {
+        if (_status is not { Value.TakesWrites: true } last || NowMs - last.AtMs > StatusMs
+            || !ReferenceEquals(last.State, cluster.State))
+        {
+            _status = (cluster.State!, NowMs, leader.GetStatus(cluster.State!, cluster, NowMs));
+        }
+
+        return _status.Value.Value;
+    }
+
+    // Followers learn of a commit with the next message. A failover has three, and each would wait
+    // for a heartbeat.
+    private async Task AnnounceAsync()
+    {
+        try
+        {
+            await node.ReadBarrierAsync(_stopping.Token).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is PgraftException or OperationCanceledException)
+        {
+            // The next leader tells them.
+        }
+    }
 
     private async Task DecideWhileLeadingAsync(long term)
     {
@@ -217,13 +302,15 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
 
     // With a disk that hangs this node cannot store the next term, and never sees who leads it. If
     // leadership stays here, the failover is only slower.
-    private async Task YieldAsync()
+    private async Task YieldAsync(int targetId)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
         limit.CancelAfter(Permits.LongestMs);
         try
         {
-            await node.YieldLeadershipAsync(limit.Token).ConfigureAwait(false);
+            await (targetId == 0
+                ? node.YieldLeadershipAsync(limit.Token)
+                : node.TransferLeadershipAsync(targetId, limit.Token)).ConfigureAwait(false);
         }
         catch (PgraftException)
         {

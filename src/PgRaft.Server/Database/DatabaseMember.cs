@@ -18,6 +18,7 @@ internal sealed class DatabaseMember(
     : IAsyncDisposable
 {
     private const int AskLimitMs = 1000;
+    private const int RetryMs = 80;
     private const int LeaveLimitMs = 2000;
 
     private readonly LocalServer _server = new(
@@ -25,6 +26,7 @@ internal sealed class DatabaseMember(
 
     private readonly CancellationTokenSource _stopping = new();
     private readonly Alarm _alarm = new();
+    private readonly UpstreamChecks _checks = new(nodeOptions.Self.NodeId);
     private readonly SemaphoreSlim _turn = new(1, 1);
     private readonly RepeatedError _error = new(logger);
     private volatile MemberState _member = new(nodeOptions.Self.NodeId);
@@ -33,19 +35,20 @@ internal sealed class DatabaseMember(
     private volatile int _seenLeaderId;
     private volatile ServerState? _shown;
     private volatile bool _hasReportedDisabled;
+    private long _answeredMs = long.MinValue / 2;
+    private HistoryLog? _history;
     private Task _running = Task.CompletedTask;
 
     /// <summary>How to connect to each of the other servers that are up, to follow it.</summary>
     public IEnumerable<(int NodeId, string ConnInfo)> Upstreams => _options.IsManaged
-        ? (_member.Answer.Members ?? []).Where(m => m.NodeId != SelfId && m.Address is not null)
-            .Select(m => (m.NodeId, _options.TrialOf(m.Address!)))
+        ? _checks.Targets.Select(m => (m.NodeId, _options.TrialOf(m.Address!)))
         : [];
 
-    /// <summary>What is to be shown of this server; null = replication is not managed.</summary>
+    /// <summary>What is to be shown of the database; null = replication is not managed.</summary>
     public DatabaseView? View => _shown is { } server && state.Failover is { } failover
-        ? DatabaseView.Of(
-            SelfId, failover, server with { Permit = database.Permit }, _member.Answer,
-            database.NowMs)
+        ? new DatabaseView(
+            SelfId, failover, server with { Permit = database.Permit },
+            _member.Answer, Volatile.Read(ref _answeredMs), database.NowMs)
         : null;
 
     private int SelfId => nodeOptions.Self.NodeId;
@@ -56,15 +59,27 @@ internal sealed class DatabaseMember(
     public void Start()
     {
         _server.Open();
+        _history = new HistoryLog(
+            logger, TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds(),
+            _server.Record?.Epoch ?? long.MaxValue);
         node.StatusChanged += OnStatusChanged;
         _running = Task.Run(RunAsync);
     }
 
     public void Reload(DatabaseOptions changed)
     {
+        if (changed.ConnInfo != _options.ConnInfo)
+        {
+            _checks.Repeat();
+        }
+
         _options = changed;
         _alarm.Ring();
     }
+
+    /// <summary>What a process has found that tried the <see cref="Upstreams"/>.</summary>
+    public void OnChecked(IEnumerable<(int NodeId, Reach Reach, string? Text)> found) =>
+        _checks.OnResults(found, database.NowMs);
 
     /// <summary>Before the server stops: lets the others know, and waits until one of them need not
     /// wait for this server any more.</summary>
@@ -158,7 +173,7 @@ internal sealed class DatabaseMember(
             // The next turn may go better; without any this server would lose its permit.
             _stopping.Token.ThrowIfCancellationRequested();
             _error.Log(ErrorText.Of(e));
-            return MemberState.UsualPauseMs;
+            return Math.Clamp(_member.PauseMs, RetryMs, MemberState.UsualPauseMs);
         }
         finally
         {
@@ -169,6 +184,7 @@ internal sealed class DatabaseMember(
     private async Task StepAsync()
     {
         (_hasReportedDisabled, _seenLeaderId, _seenState) = (false, node.LeaderId, state.Failover);
+        _history!.Write(_seenState);
         while (true)
         {
             var input = await ReadInputAsync(_seenState).ConfigureAwait(false);
@@ -184,6 +200,13 @@ internal sealed class DatabaseMember(
             foreach (var last in _member.OnAnswer(answer, state.Failover))
             {
                 await ExecuteAsync(last).ConfigureAwait(false);
+            }
+
+            Volatile.Write(ref _answeredMs, database.NowMs);
+            if (_seenState is { Phase: EpochPhase.Running, Successor: 0 } && !input.Server.IsEnding
+                && _checks.Begin(answer.Members ?? [], input.Server, database.NowMs))
+            {
+                await database.CheckUpstreamsAsync().ConfigureAwait(false);
             }
 
             return;
@@ -210,7 +233,10 @@ internal sealed class DatabaseMember(
         var (host, port) = current.PlaceOf(nodeOptions.Self.Host, server.Port);
         return new MemberInput(
             failover, server, _server.Record, [.. node.GetMembers().Select(m => m.Address.NodeId)],
-            new MemberSettings(current.Priority, host, port, current.ConnInfo));
+            new MemberSettings(
+                current.Priority, host, port, current.ConnInfo,
+                current.Zone.Length == 0 ? null : current.Zone),
+            _checks.Results);
     }
 
     private async Task ExecuteAsync(MemberOrder order)

@@ -7,7 +7,9 @@ using PgRaft.Core.Failover;
 
 namespace PgRaft.Server.Database;
 
-internal sealed class DatabaseOperator(DatabaseLeader leader)
+/// <param name="leader">This node's.</param>
+/// <param name="caller">Who orders, for the history.</param>
+internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
 {
     private const int CheckMs = 10;
     private const int HearLimitMs = 1500;
@@ -17,14 +19,7 @@ internal sealed class DatabaseOperator(DatabaseLeader leader)
     /// <param name="token">Ends the waiting, not the handover.</param>
     public async Task SwitchOverAsync(int targetId, CancellationToken token)
     {
-        var state = leader.RequireManaged();
-        if (state.Phase != EpochPhase.Running || state.Successor != 0)
-        {
-            throw new PgraftException(
-                StatusCode.WrongState, "a change of the primary is already in progress");
-        }
-
-        var order = await OnceHeardAsync(state, o => o.SwitchOver(targetId), token)
+        var (state, order) = await OnceHeardAsync(o => o.SwitchOver(targetId), token)
             .ConfigureAwait(false);
         if (order.Proposal is not { Successor: var successor })
         {
@@ -49,18 +44,17 @@ internal sealed class DatabaseOperator(DatabaseLeader leader)
     /// <param name="token">Ends the waiting, not the failover.</param>
     public async Task FailOverAsync(bool acceptsLoss, CancellationToken token)
     {
-        var state = leader.RequireManaged();
-        var order = await OnceHeardAsync(state, o => o.FailOver(acceptsLoss), token)
+        var (state, order) = await OnceHeardAsync(o => o.FailOver(acceptsLoss), token)
             .ConfigureAwait(false);
         if (order.Proposal is not null)
         {
-            await leader.ProposeAsync(state, order).ConfigureAwait(false);
+            await leader.ProposeAsync(state, Recorded(state, order)).ConfigureAwait(false);
         }
 
         // The leader may have ended the epoch itself meanwhile. Any other change undoes the order.
         long epoch = leader.Use((machine, cluster) =>
         {
-            machine.OnForcedFailover(cluster.State!, acceptsLoss, DatabaseLeader.NowMs);
+            machine.OnForcedFailover(cluster.State!, acceptsLoss, caller, DatabaseLeader.NowMs);
             return cluster.State!.Epoch;
         });
         if (order.Proposal?.Epoch > epoch)
@@ -79,9 +73,7 @@ internal sealed class DatabaseOperator(DatabaseLeader leader)
         long until = milliseconds <= 0
             ? 0
             : TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds() + milliseconds;
-        await ProposeAsync(
-            state, LeaderOrder.Propose(state, state with { PausedUntilMs = until }, null))
-            .ConfigureAwait(false);
+        await ProposeAsync(state, Check(state, o => o.Pause(until))).ConfigureAwait(false);
         return until;
     }
 
@@ -124,26 +116,32 @@ internal sealed class DatabaseOperator(DatabaseLeader leader)
 
     private async Task ProposeAsync(FailoverState before, LeaderOrder order)
     {
-        if (!await leader.ProposeAsync(before, order).ConfigureAwait(false))
+        if (!await leader.ProposeAsync(before, Recorded(before, order)).ConfigureAwait(false))
         {
             throw Overtaken();
         }
     }
+
+    private LeaderOrder Recorded(FailoverState before, LeaderOrder order) => leader.Use(
+        (machine, cluster) => machine.Recorded(
+            order with { OrderedBy = caller }, cluster with { State = before },
+            DatabaseLeader.NowMs));
 
     private T Check<T>(FailoverState state, Func<OperatorOrders, T> check) => leader.Use(
         (machine, cluster) =>
             check(new OperatorOrders(machine, state, cluster.Members, DatabaseLeader.NowMs)));
 
     // A leader that has just been elected may not have heard the members yet.
-    private async Task<LeaderOrder> OnceHeardAsync(
-        FailoverState state, Func<OperatorOrders, LeaderOrder> check, CancellationToken token)
+    private async Task<(FailoverState State, LeaderOrder Order)> OnceHeardAsync(
+        Func<OperatorOrders, LeaderOrder> check, CancellationToken token)
     {
         long giveUpMs = DatabaseLeader.NowMs + HearLimitMs;
         while (true)
         {
+            var state = leader.RequireManaged();
             try
             {
-                return Check(state, check);
+                return (state, Check(state, check));
             }
             catch (PgraftException) when (DatabaseLeader.NowMs < giveUpMs)
             {

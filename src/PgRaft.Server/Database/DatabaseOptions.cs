@@ -6,8 +6,10 @@ namespace PgRaft.Server.Database;
 /// <param name="Address">pgraft.replication_address: host or host:port; empty = that of the member.
 /// </param>
 /// <param name="ConnInfo">pgraft.replication_conninfo.</param>
+/// <param name="Zone">pgraft.zone; empty = none.</param>
 internal sealed record DatabaseOptions(
-    bool IsManaged = false, int Priority = 1, string Address = "", string ConnInfo = "")
+    bool IsManaged = false, int Priority = 1, string Address = "", string ConnInfo = "",
+    string Zone = "")
 {
     // A WAL receiver has no timeout while it logs in: on a lost connection it would wait for two
     // hours. The operator's own values come later in the string, and count.

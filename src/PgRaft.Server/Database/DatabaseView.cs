@@ -1,45 +1,72 @@
-// This member's database as its monitoring shows it.
+// The database as this member's monitoring shows it. What it has from the leader counts only while
+// that is recent: a member that is cut off or removed knows nothing.
 // Threading: immutable. Failure: none.
 using PgRaft.Core.Failover;
 
 namespace PgRaft.Server.Database;
 
-/// <param name="Role">What the server is.</param>
-/// <param name="IsPrimary">Whether it is the appointed primary, and may commit now.</param>
-/// <param name="Epoch">Of the cluster, as this member knows it.</param>
-/// <param name="Timeline">That its WAL ends on.</param>
-/// <param name="LagBytes">WAL of the primary that a standby has not replayed; null = not known, or
-/// it is none.</param>
-/// <param name="LagSeconds">Age of the last commit that it has replayed, if there are newer ones.
-/// </param>
-/// <param name="IsSynchronous">Whether commits may wait for it.</param>
-/// <param name="Members">All members as the leader has heard them; empty = not known.</param>
+/// <param name="SelfId">This member's node id.</param>
+/// <param name="State">As far as it has applied the log.</param>
+/// <param name="Server">Its own.</param>
+/// <param name="LastAnswer">The leader's.</param>
+/// <param name="AnsweredMs">When that came.</param>
+/// <param name="NowMs">The clock of permits.</param>
 internal sealed record DatabaseView(
-    ServerRole Role, bool IsPrimary, long Epoch, int Timeline, long? LagBytes, double? LagSeconds,
-    bool IsSynchronous, IReadOnlyList<DatabaseRow> Members)
+    int SelfId, FailoverState State, ServerState Server, DatabaseAnswer LastAnswer,
+    long AnsweredMs, long NowMs)
 {
-    public static DatabaseView Of(
-        int selfId, FailoverState state, ServerState server, DatabaseAnswer answer, long nowMs)
-    {
-        bool isOurs = server.SystemId == state.SystemId && !server.IsRecovered;
-        bool isStandby = server.Role == ServerRole.Standby && isOurs;
-        var quorum = state.Quorums[^1];
-        return new DatabaseView(
-            server.Role,
-            server.Role == ServerRole.Primary && isOurs && state.Primary == selfId
-                && server.Permit.Allows(nowMs),
-            state.Epoch, server.Timeline,
-            isStandby && answer.PrimaryEndLsn != 0
-                ? Math.Max(0, (long)(answer.PrimaryEndLsn - server.ReplayedLsn))
-                : null,
-            isStandby ? server.LagMs / 1000.0 : null,
-            isStandby && quorum.Needed > 0 && quorum.Standbys.Contains(selfId),
-            answer.Members ?? [])
-        {
-            IsStandby = isStandby,
-        };
-    }
+    // Several turns, however short a permit is.
+    private const int LeastStatusMs = 1000;
+
+    public ServerRole Role => Server.Role;
+
+    /// <summary>Whether it is the appointed primary, and may commit now.</summary>
+    public bool IsPrimary => Role == ServerRole.Primary && IsOurs && State.Primary == SelfId
+        && Server.Permit.Allows(NowMs);
 
     /// <summary>Whether it is a standby with the cluster's data.</summary>
-    public bool IsStandby { get; init; } = Role == ServerRole.Standby;
+    public bool IsStandby => Role == ServerRole.Standby && IsOurs;
+
+    /// <summary>Why a standby is not to get readers; null = it may.</summary>
+    public string? WhyNoReplica =>
+        !IsStandby ? "this server does not have the cluster's data"
+        : Answer is null ? "this standby has no contact with its cluster"
+        : Server.IsIncomplete ? "this standby takes no connections yet"
+        : null;
+
+    /// <summary>WAL of the primary that a standby has not replayed; null = not known, or it is
+    /// none.</summary>
+    public long? LagBytes => IsStandby && Answer is { PrimaryEndLsn: > 0 and var end }
+        ? Math.Max(0, (long)(end - Server.ReplayedLsn))
+        : null;
+
+    /// <summary>Whether commits may wait for it; null = not known.</summary>
+    public bool? IsSynchronous => Answer is null
+        ? null
+        : IsStandby && State.Quorums[^1] is { Needed: > 0 } quorum
+            && quorum.Standbys.Contains(SelfId);
+
+    /// <summary>All members as the leader has heard them; empty = not known.</summary>
+    public IReadOnlyList<DatabaseRow> Members => Current?.Members ?? [];
+
+    public DatabaseStatus Status => Current?.Status ?? new DatabaseStatus(
+        DatabaseState.Unknown,
+        Current is null
+            ? "this member has had no answer from a leader lately: it is cut off or removed, or "
+                + "there is no majority"
+            : "the leader runs release 1.1, which does not tell");
+
+    /// <summary>Whether a primary that fails stays.</summary>
+    public bool IsPaused =>
+        State.PausedUntilMs > TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
+
+    // An election takes no standby out of the read pool.
+    private DatabaseAnswer? Answer =>
+        NowMs - AnsweredMs <= State.WithoutLeaderMs ? LastAnswer : null;
+
+    // What it says of writes holds as long as the permit that was valid then.
+    private DatabaseAnswer? Current =>
+        NowMs - AnsweredMs <= Math.Max(LeastStatusMs, Permits.LengthMs(State)) ? LastAnswer : null;
+
+    private bool IsOurs => Server.SystemId == State.SystemId && !Server.IsRecovered;
 }

@@ -28,6 +28,10 @@ internal interface IDatabase
 
     Task<ServerState> EndSessionsAsync();
 
+    /// <summary>Starts the process that connects to the other servers, if there is room for it. It
+    /// sends its results as a request.</summary>
+    Task<ServerState> CheckUpstreamsAsync();
+
     /// <summary>Makes the server a standby by the settings that it has. The process that runs this
     /// ends for it, a moment after the return.</summary>
     Task<ServerState> JoinAsync(JoinKind how, long epoch, string source);

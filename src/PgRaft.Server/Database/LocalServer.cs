@@ -134,7 +134,7 @@ internal sealed class LocalServer(
 
                 if (isFencing)
                 {
-                    logger.DatabaseFenced(state!.FailoverAfterMs);
+                    logger.DatabaseFenced(state!.WithoutLeaderMs);
                 }
 
                 break;

@@ -14,6 +14,7 @@ namespace PgRaft.Server.Database;
 internal static class ReportExchange
 {
     private const int TimeoutMs = 1000;
+    private const int MostTextBytes = 1024;
 
     public static async ValueTask<DatabaseAnswer> SendAsync(
         IRaftNode node, DatabaseReport report, CancellationToken token)
@@ -54,7 +55,8 @@ internal static class ReportExchange
         {
             var report = JsonSerializer.Deserialize(text, DatabaseJson.Default.DatabaseReport);
             if (report is null || report.History is [] || report.InForce is { Standbys: null }
-                || report.Standbys?.Any(s => s is null) == true)
+                || report.Standbys?.Any(s => s is null) == true
+                || report.Checks?.Any(c => c is null) == true)
             {
                 throw new JsonException("A part of it is missing.");
             }
@@ -69,6 +71,10 @@ internal static class ReportExchange
                     : "its \"pgraft.replication_address\" is not a host name or an IP address",
                 Problem = OneLine(report.Problem),
                 Waiting = OneLine(report.Waiting),
+                Unfit = OneLine(report.Unfit),
+                Zone = OneLine(report.Zone, FailoverState.MostZoneBytes),
+                Checks = report.Checks?.Select(c => c with { Finding = OneLine(c.Finding) })
+                    .ToArray(),
             };
         }
         catch (JsonException e)
@@ -79,6 +85,6 @@ internal static class ReportExchange
         }
     }
 
-    private static string? OneLine(string? text) =>
-        text is null ? null : string.Concat(text.Select(c => char.IsControl(c) ? ' ' : c));
+    private static string? OneLine(string? text, int mostBytes = MostTextBytes) =>
+        string.IsNullOrEmpty(text) ? null : Words.OneLine(text, mostBytes);
 }

@@ -68,7 +68,8 @@ internal sealed class NodeHost : IAsyncDisposable
         _logger = _loggers.CreateLogger("server");
         _publisher = new StatusPublisher(status, _counters, options.Answers);
         _publisher.Publish();
-        _findings = new FindingReport(options.Node, options.Findings, HttpTrouble);
+        _findings = new FindingReport(
+            options.Node, options.Findings, HttpTrouble, () => _databaseMember?.View);
         _report = new NodeReport(options.Node, _publisher, _state, _counters, _findings);
         var disk = new DiskSpaceReader(() => DiskSpace.Of(options.Node.DataDirectory));
         _http = new HttpEndpoint(
@@ -263,7 +264,8 @@ internal sealed class NodeHost : IAsyncDisposable
             new KvRequests(node, _state, proposals, router, _settings, heavy),
             new RecoveryRequests(node, router, errors, _options.Node.ClusterId),
             new HealthRequests(node, _findings),
-            new DatabaseRequests(node, leader, () => _databaseMember, router),
+            new DatabaseRequests(leader, () => _databaseMember, router),
+            new DatabaseOrders(node, leader, () => _databaseMember, router, identity),
             _counters,
             _report.Requests,
             new MemoryBudget(LargeBuffersBytes),

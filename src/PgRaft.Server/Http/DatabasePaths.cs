@@ -21,20 +21,20 @@ internal static class DatabasePaths
     /// <param name="database">This member's.</param>
     public static Verdict? Judge(string path, string query, DatabaseView database)
     {
-        bool isStandby = database.IsStandby;
+        bool isReplica = database.WhyNoReplica is null;
+        bool isSynchronous = isReplica && database.IsSynchronous == true;
         return path switch
         {
-            "/primary" or "/master" or "/read-write" or "/leader" => new Verdict(
-                database.IsPrimary, database.IsPrimary ? "this server takes writes" : Of(database)),
-            "/replica" => Lagging(isStandby, query, database),
-            "/synchronous" or "/sync" => new Verdict(
-                isStandby && database.IsSynchronous, Of(database)),
-            "/asynchronous" or "/async" => Lagging(
-                isStandby && !database.IsSynchronous, query, database),
-            "/read-only" or "/readiness" => new Verdict(
-                isStandby || database.IsPrimary, Of(database)),
-            "/health" or "/liveness" => new Verdict(
-                database.Role != ServerRole.Starting, Of(database)),
+            "/primary" or "/master" or "/read-write" or "/leader" =>
+                new Verdict(database.IsPrimary, Of(database)),
+            "/replica" => Lagging(isReplica, query, database),
+            "/synchronous" or "/sync" => new Verdict(isSynchronous, Of(database)),
+            "/asynchronous" or "/async" => Lagging(isReplica && !isSynchronous, query, database),
+            "/read-only" or "/readiness" =>
+                new Verdict(isReplica || database.IsPrimary, Of(database)),
+            "/read-only-sync" => new Verdict(isSynchronous || database.IsPrimary, Of(database)),
+            "/health" => new Verdict(database.Role != ServerRole.Starting, Of(database)),
+            "/liveness" => new Verdict(true, Of(database)),
             _ => null,
         };
     }
@@ -72,11 +72,9 @@ internal static class DatabasePaths
     private static string Of(DatabaseView database) => database.Role switch
     {
         ServerRole.Starting => "this server is starting",
-        ServerRole.Standby when !database.IsStandby =>
-            "this server does not have the cluster's data",
-        ServerRole.Standby => database.IsSynchronous
+        ServerRole.Standby => database.WhyNoReplica ?? (database.IsSynchronous == true
             ? "this server is a synchronous standby"
-            : "this server is a standby",
+            : "this server is a standby"),
         _ => database.IsPrimary
             ? "this server takes writes"
             : "this server may not write: it is not the primary, or it cannot reach its cluster",

@@ -22,10 +22,11 @@ internal sealed class HttpRoutes(NodeReport report, MetricsPage metrics)
     }
 
     private HttpAnswer? OfDatabase(string path, string query) =>
-        report.Database is { } database
-        && DatabasePaths.Judge(path, query, database) is { } verdict
-            ? Judge(verdict)
-            : null;
+        report.Database is not { } database ? null
+        : DatabasePaths.Judge(path, query, database) is { } verdict ? Judge(verdict)
+        : PatroniJson.Of(path, database, report.Options) is { } json
+            ? HttpAnswer.Json(HttpAnswer.Ok, json)
+        : null;
 
     private HttpAnswer Answer(string path) => path switch
     {

@@ -7,7 +7,6 @@ using PgRaft.Consensus;
 using PgRaft.Consensus.Leadership;
 using PgRaft.Consensus.Metrics;
 using PgRaft.Core.Kv;
-using PgRaft.Server.Database;
 
 namespace PgRaft.Server.Http;
 
@@ -36,7 +35,7 @@ internal static class StatusJson
             WriteLog(json, picture.Known);
             WriteProposals(json, picture.Meters);
             WriteKv(json, picture.Known is null ? null : report.State.Kv.Stats);
-            WriteDatabase(json, report.Database);
+            DatabaseStatusJson.Write(json, report.Database);
             WriteFindings(json, report);
             WriteHistory(json, picture.History);
         });
@@ -193,36 +192,6 @@ internal static class StatusJson
         json.WriteEndObject();
     }
 
-    // Only where replication is managed.
-    private static void WriteDatabase(Utf8JsonWriter json, DatabaseView? database)
-    {
-        if (database is null)
-        {
-            return;
-        }
-
-        json.WriteStartObject("database");
-        json.WriteNumber("epoch", database.Epoch);
-        json.WriteBoolean("is_primary", database.IsPrimary);
-        json.WriteStartArray("members");
-        foreach (var row in database.Members)
-        {
-            json.WriteStartObject();
-            json.WriteNumber("node_id", row.NodeId);
-            json.WriteString("role", row.Role);
-            WriteNumber(json, "timeline", row.Timeline);
-            WriteNumber(json, "lag_bytes", row.LagBytes);
-            WriteNumber(json, "lag_seconds", row.LagSeconds);
-            json.WriteString("sync", row.Sync);
-            json.WriteString("address", row.Address);
-            json.WriteString("note", row.Note);
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteEndObject();
-    }
-
     private static void WriteFindings(Utf8JsonWriter json, NodeReport report)
     {
         json.WriteStartArray("findings");
@@ -257,7 +226,7 @@ internal static class StatusJson
         json.WriteEndArray();
     }
 
-    private static void WriteAnswer(Utf8JsonWriter json, string name, bool? answer)
+    public static void WriteAnswer(Utf8JsonWriter json, string name, bool? answer)
     {
         if (answer is { } known)
             json.WriteBoolean(name, known);
@@ -274,7 +243,7 @@ internal static class StatusJson
             json.WriteNull(name);
     }
 
-    private static void WriteNumber(Utf8JsonWriter json, string name, long? number)
+    public static void WriteNumber(Utf8JsonWriter json, string name, long? number)
     {
         if (number is { } known)
             json.WriteNumber(name, known);
@@ -282,7 +251,7 @@ internal static class StatusJson
             json.WriteNull(name);
     }
 
-    private static void WriteNumber(Utf8JsonWriter json, string name, double? number)
+    public static void WriteNumber(Utf8JsonWriter json, string name, double? number)
     {
         if (number is { } known)
             json.WriteNumber(name, known);

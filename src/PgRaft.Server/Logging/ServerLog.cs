@@ -95,6 +95,16 @@ internal static partial class ServerLog
         "the standbys that commits of node {NodeId} need have all its earlier commits")]
     public static partial void StandbysHaveEarlierCommits(this ILogger logger, int nodeId);
 
+    [LoggerMessage(2070, LogLevel.Information, "history: {Change}")]
+    public static partial void DatabaseChanged(this ILogger logger, object change);
+
+    [LoggerMessage(2072, LogLevel.Warning, "history: {Change}")]
+    public static partial void DatabaseChangedByFault(this ILogger logger, object change);
+
+    [LoggerMessage(2071, LogLevel.Information,
+        "this server is the primary, and hands Raft leadership to node {NodeId}")]
+    public static partial void LeadsElsewhere(this ILogger logger, int nodeId);
+
     [LoggerMessage(2063, LogLevel.Information,
         "this server becomes a standby of node {NodeId} ({How})")]
     public static partial void DatabaseJoins(this ILogger logger, int nodeId, string how);

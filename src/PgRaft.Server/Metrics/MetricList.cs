@@ -237,8 +237,8 @@ internal static class MetricList
 
     public static readonly MetricInfo DatabasePrimary = new(
         "pgraft_database_is_primary", Gauge,
-        "Whether this PostgreSQL may commit; this and the next five exist only where replication "
-        + "is managed");
+        "Whether this PostgreSQL may commit; the metrics of the database exist only where "
+        + "replication is managed");
 
     public static readonly MetricInfo DatabaseRole = new(
         "pgraft_database_role", Gauge,
@@ -259,6 +259,30 @@ internal static class MetricList
     public static readonly MetricInfo DatabaseSync = new(
         "pgraft_database_is_synchronous", Gauge,
         "On a standby: whether commits may wait for it");
+
+    public static readonly MetricInfo DatabaseState = new(
+        "pgraft_database_state", Gauge,
+        "1 for the state in pgraft.database, 0 for the others", "state");
+
+    public static readonly MetricInfo DatabaseMaintenance = new(
+        "pgraft_database_in_maintenance", Gauge,
+        "Whether automatic failover is suspended");
+
+    public static readonly MetricInfo DatabasePause = new(
+        "pgraft_database_last_pause_seconds", Gauge,
+        "Time without writes at the last change of the primary");
+
+    public static readonly MetricInfo DatabaseZone = new(
+        "pgraft_database_zone", Gauge,
+        "Always 1; the zone of this server, if it has one", "zone");
+
+    public static readonly MetricInfo DatabaseSurvives = new(
+        "pgraft_database_survives_servers", Gauge,
+        "While writes work: any so many further servers may be lost at once");
+
+    public static readonly MetricInfo DatabaseSurvivesZone = new(
+        "pgraft_database_survives_zone", Gauge,
+        "While writes work: whether the whole zone may be lost", "zone");
 
     public static readonly MetricInfo Managed = new(
         "pgraft_runtime_managed_bytes", Gauge,
@@ -297,6 +321,8 @@ internal static class MetricList
         CertificateExpiry, Keys, KvBytes, HistoryBytes, Revision, CompactedRevision, Puts, Deletes,
         DiskFree, DiskSize, Requests, RequestDuration, Forwarded, RequestsPending, Connections,
         DatabasePrimary, DatabaseRole, DatabaseEpoch, DatabaseTimeline, DatabaseLag, DatabaseSync,
+        DatabaseState, DatabaseMaintenance, DatabasePause, DatabaseZone, DatabaseSurvives,
+        DatabaseSurvivesZone,
         Managed, Collections, GcPause, Threads, Resident, Cpu,
     ];
 }

@@ -168,8 +168,9 @@ internal sealed class MetricsPage(NodeReport report, DiskSpaceReader disk)
                 MetricList.DatabaseRole, database.Role == role ? 1 : 0, NodePicture.Lower(role));
         }
 
-        writer.Write(MetricList.DatabaseEpoch, database.Epoch)
-            .Write(MetricList.DatabaseTimeline, database.Timeline);
+        writer.Write(MetricList.DatabaseEpoch, database.State.Epoch)
+            .Write(MetricList.DatabaseTimeline, database.Server.Timeline);
+        WriteDatabaseStatus(writer, database);
         if (database.Role != ServerRole.Standby)
         {
             return;
@@ -180,7 +181,54 @@ internal sealed class MetricsPage(NodeReport report, DiskSpaceReader disk)
             writer.Write(MetricList.DatabaseLag, lag);
         }
 
-        writer.Write(MetricList.DatabaseSync, database.IsSynchronous);
+        if (database.IsSynchronous is { } isSynchronous)
+        {
+            writer.Write(MetricList.DatabaseSync, isSynchronous);
+        }
+    }
+
+    private static void WriteDatabaseStatus(MetricWriter writer, DatabaseView database)
+    {
+        var (state, status) = (database.State, database.Status);
+        writer.Begin(MetricList.DatabaseState);
+        foreach (var each in Enum.GetValues<DatabaseState>())
+        {
+            writer.Sample(
+                MetricList.DatabaseState, status.State == each ? 1 : 0,
+                DatabaseStatus.NameOf(each));
+        }
+
+        writer.Write(MetricList.DatabaseMaintenance, database.IsPaused);
+        if (state.Events.LastOrDefault(e => e.From != 0)?.PauseMs is { } pauseMs)
+        {
+            writer.Write(MetricList.DatabasePause, pauseMs / 1000.0);
+        }
+
+        if (state.ZoneOf(database.SelfId) is { } own)
+        {
+            writer.Begin(MetricList.DatabaseZone).Sample(MetricList.DatabaseZone, 1, own);
+        }
+
+        if (status.Survives is { } survives)
+        {
+            WriteSurvival(writer, survives);
+        }
+    }
+
+    private static void WriteSurvival(MetricWriter writer, Survival survives)
+    {
+        writer.Write(MetricList.DatabaseSurvives, survives.Servers);
+        string[] zones = [.. survives.SparedZones, .. survives.NeededZones];
+        if (zones.Length > 0)
+        {
+            writer.Begin(MetricList.DatabaseSurvivesZone);
+        }
+
+        foreach (string zone in zones)
+        {
+            writer.Sample(
+                MetricList.DatabaseSurvivesZone, survives.SparedZones.Contains(zone) ? 1 : 0, zone);
+        }
     }
 
     private void WriteRequests(MetricWriter writer)

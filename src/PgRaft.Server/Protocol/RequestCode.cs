@@ -45,6 +45,10 @@ internal enum RequestCode
     Detach = 46,
     GetFailover = 47,
     Upstreams = 48,
+    UpstreamResults = 49,
+    DatabaseStatus = 50,
+    FailoverHistory = 51,
+    Zones = 52,
 }
 
 internal static class RequestCodes
@@ -70,5 +74,6 @@ internal static class RequestCodes
         RequestCode.RemoveNode or RequestCode.LogAppend or RequestCode.KvPut or
         RequestCode.KvDelete or RequestCode.KvCas or RequestCode.DatabaseReport or
         RequestCode.Database or RequestCode.Switchover or RequestCode.Failover or
-        RequestCode.Maintenance or RequestCode.SetFailover;
+        RequestCode.Maintenance or RequestCode.SetFailover or RequestCode.AddNode or
+        RequestCode.UpdateNode or RequestCode.TransferLeadership;
 }

@@ -28,76 +28,29 @@ internal sealed class ClusterRequests(
         response.Rows(1).Bool(true);
     }
 
-    public async ValueTask AddNodeAsync(RequestContext context, ResponseBuilder response)
+    public ValueTask AddNodeAsync(RequestContext context, ResponseBuilder response)
     {
         var member = DecodeMember(context);
-        errors.RequireCluster();
-        errors.RequireLeader("add node");
-        CheckAddressIsFree(member);
-        var relay = new ProgressRelay(context, member.NodeId);
-        try
-        {
-            await relay.WhileAsync(node.AddMemberAsync(member, relay, context.Token))
-                .ConfigureAwait(false);
-        }
-        catch (PgraftException e) when (e.Code == StatusCode.NotLeader)
-        {
-            throw errors.NeedsLeader("add node");
-        }
-
-        AnswerChange(response);
+        return OnLeaderAsync(context, response, () => AddAsync(member, context, response));
     }
 
-    public async ValueTask UpdateNodeAsync(RequestContext context, ResponseBuilder response)
+    public ValueTask UpdateNodeAsync(RequestContext context, ResponseBuilder response)
     {
         var member = DecodeMember(context);
-        errors.RequireCluster();
-        errors.RequireLeader("update node");
-        CheckIsMember(member.NodeId);
-        try
-        {
-            await node.UpdateMemberAsync(member, context.Token).ConfigureAwait(false);
-        }
-        catch (PgraftException e) when (e.Code == StatusCode.NotLeader)
-        {
-            throw errors.NeedsLeader("update node");
-        }
-
-        response.Rows(1).Bool(true);
+        return OnLeaderAsync(context, response, () => UpdateAsync(member, context, response));
     }
 
     public ValueTask RemoveNodeAsync(RequestContext context, ResponseBuilder response)
     {
         int nodeId = DecodeNodeId(context);
-        if (!context.IsForwarded)
-        {
-            errors.RequireCluster();
-            errors.RequireLeader("remove node");
-            CheckIsRemovable(nodeId);
-            database.CheckIsRemovable(nodeId);
-        }
-
-        // Only the leader's own removal travels: to whoever leads after it has stepped down.
-        return nodeId == identity.NodeId && !context.IsForwarded
-            ? router.ExecuteAsync(context, response, () => StepAsideAsync(context))
-            : RemoveAsync(nodeId, context, response);
+        return OnLeaderAsync(
+            context, response, () => CheckAndRemoveAsync(nodeId, context, response));
     }
 
-    public async ValueTask TransferAsync(RequestContext context, ResponseBuilder response)
+    public ValueTask TransferAsync(RequestContext context, ResponseBuilder response)
     {
         int targetId = DecodeTarget(context);
-        errors.RequireCluster();
-        errors.RequireLeader("transfer leadership");
-        try
-        {
-            await node.TransferLeadershipAsync(targetId, context.Token).ConfigureAwait(false);
-        }
-        catch (PgraftException e) when (e.Code == StatusCode.NotLeader)
-        {
-            throw errors.NotLeader("transfer leadership");
-        }
-
-        response.Rows(1).Bool(true);
+        return OnLeaderAsync(context, response, () => HandOverAsync(targetId, context, response));
     }
 
     public ValueTask GetNodesAsync(RequestContext context, ResponseBuilder response)
@@ -154,11 +107,98 @@ internal sealed class ClusterRequests(
         return ValueTask.CompletedTask;
     }
 
+    // The operators of a managed database are connected to its primary, which does not lead.
+    private ValueTask OnLeaderAsync(
+        RequestContext context, ResponseBuilder response, Func<ValueTask> local)
+    {
+        if (context.IsForwarded && database.State is null
+            && context.Header.Code != RequestCode.RemoveNode)
+        {
+            throw new PgraftException(
+                StatusCode.BadArgument, "malformed request",
+                $"request {(int)context.Header.Code} cannot be forwarded here");
+        }
+
+        return !database.IsLeaderCurrent ? local() : router.ExecuteAsync(
+            context, response, async () =>
+            {
+                await database.AwaitPlacementAsync().ConfigureAwait(false);
+                await local().ConfigureAwait(false);
+            });
+    }
+
+    private async ValueTask HandOverAsync(
+        int targetId, RequestContext context, ResponseBuilder response)
+    {
+        errors.RequireCluster();
+        errors.RequireLeader("transfer leadership");
+        try
+        {
+            await database.TransferAsync(targetId, context.Token).ConfigureAwait(false);
+        }
+        catch (PgraftException e) when (e.Code == StatusCode.NotLeader)
+        {
+            throw errors.NotLeader("transfer leadership");
+        }
+
+        response.Rows(1).Bool(true);
+    }
+
+    private async ValueTask AddAsync(
+        MemberAddress member, RequestContext context, ResponseBuilder response)
+    {
+        errors.RequireCluster();
+        errors.RequireLeader("add node");
+        CheckAddressIsFree(member);
+        var relay = new ProgressRelay(context, member.NodeId);
+        try
+        {
+            await relay.WhileAsync(node.AddMemberAsync(member, relay, context.Token))
+                .ConfigureAwait(false);
+        }
+        catch (PgraftException e) when (e.Code == StatusCode.NotLeader)
+        {
+            throw errors.NeedsLeader("add node");
+        }
+
+        AnswerChange(response);
+    }
+
+    private async ValueTask UpdateAsync(
+        MemberAddress member, RequestContext context, ResponseBuilder response)
+    {
+        errors.RequireCluster();
+        errors.RequireLeader("update node");
+        CheckIsMember(member.NodeId);
+        try
+        {
+            await node.UpdateMemberAsync(member, context.Token).ConfigureAwait(false);
+        }
+        catch (PgraftException e) when (e.Code == StatusCode.NotLeader)
+        {
+            throw errors.NeedsLeader("update node");
+        }
+
+        response.Rows(1).Bool(true);
+    }
+
+    private ValueTask CheckAndRemoveAsync(
+        int nodeId, RequestContext context, ResponseBuilder response)
+    {
+        errors.RequireCluster();
+        errors.RequireLeader("remove node");
+        CheckIsRemovable(nodeId);
+        database.CheckIsRemovable(nodeId);
+
+        // The leader's own removal travels to whoever leads after it has stepped down.
+        return nodeId == identity.NodeId
+            ? router.ExecuteAsync(context, response, () => StepAsideAsync(context))
+            : RemoveAsync(nodeId, context, response);
+    }
+
     private async ValueTask RemoveAsync(
         int nodeId, RequestContext context, ResponseBuilder response)
     {
-        errors.RequireLeader("remove node");
-        CheckIsRemovable(nodeId);
         try
         {
             await node.RemoveMemberAsync(nodeId, context.Token).ConfigureAwait(false);

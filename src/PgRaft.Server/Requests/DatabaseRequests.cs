@@ -1,10 +1,8 @@
 // The requests about the database that pgraft keeps available: members' reports, and what an
-// operator sees and orders.
+// operator sees. Orders are in DatabaseOrders.
 // Threading: any number of requests at once. Failure: PgraftException.
-using System.Globalization;
 using System.Text.Json;
 
-using PgRaft.Consensus;
 using PgRaft.Core;
 using PgRaft.Core.Failover;
 using PgRaft.Server.Database;
@@ -13,14 +11,8 @@ using PgRaft.Server.Protocol;
 namespace PgRaft.Server.Requests;
 
 internal sealed class DatabaseRequests(
-    IRaftNode node, DatabaseLeader leader, Func<DatabaseMember?> member, LeaderRouter router)
+    DatabaseLeader leader, Func<DatabaseMember?> member, LeaderRouter router)
 {
-    private const int MostStandbys = 8;
-    private const int LeastFailoverMs = 500;
-    private const int MostFailoverMs = 3_600_000;
-
-    private readonly DatabaseOperator _operator = new(leader);
-
     /// <summary>Another member tells what its server is like.</summary>
     public async ValueTask ReportAsync(RequestContext context, ResponseBuilder response)
     {
@@ -50,13 +42,13 @@ internal sealed class DatabaseRequests(
     /// <summary>What is agreed, as this member has it.</summary>
     public ValueTask GetFailoverAsync(RequestContext context, ResponseBuilder response)
     {
-        // The function of release 1.1 has no argument, and one column less.
+        // The function of release 1.1 has no argument, and fewer columns.
         bool hasInForce = context.Header.ValueCount > 0;
         var arguments = context.Arguments(hasInForce ? 1 : 0);
         hasInForce = hasInForce && arguments.ReadBool();
         arguments.End();
         var state = leader.RequireManaged();
-        response.Rows(hasInForce ? 10 : 9).Int64(state.Epoch)
+        response.Rows(hasInForce ? 11 : 9).Int64(state.Epoch)
             .Text(state.Phase.ToString().ToLowerInvariant())
             .Int32(state.Primary).Int32(state.Successor == 0 ? null : state.Successor)
             .Text(state.Mode.ToString().ToLowerInvariant()).Int32(state.NeededStandbys)
@@ -65,7 +57,7 @@ internal sealed class DatabaseRequests(
             .Int64(state.MaxLagBytes);
         if (hasInForce)
         {
-            response.Int32(state.Quorums[^1].Needed);
+            response.Int32(state.Quorums[^1].Needed).Bool(state.AreStandbysAutomatic);
         }
 
         return ValueTask.CompletedTask;
@@ -84,104 +76,70 @@ internal sealed class DatabaseRequests(
         return ValueTask.CompletedTask;
     }
 
-    public ValueTask SwitchOverAsync(RequestContext context, ResponseBuilder response)
+    /// <summary>What came of that: node id, how far it got, and why no further, for each.</summary>
+    public ValueTask TakeResultsAsync(RequestContext context, ResponseBuilder response)
     {
-        var arguments = context.Arguments(1);
-        int target = arguments.ReadNullableInt32() ?? 0;
-        arguments.End();
-        return router.ExecuteAsync(context, response, async () =>
+        var found = new List<(int, Reach, string?)>();
+        int count = (int)Math.Min(context.Header.ValueCount / 3, FailoverStateFormat.MostStandbys);
+        var arguments = context.Arguments(count * 3);
+        for (int i = 0; i < count; i++)
         {
-            await LeadElsewhereAsync(target, context).ConfigureAwait(false);
-            await _operator.SwitchOverAsync(target, context.Token).ConfigureAwait(false);
-            response.Rows(1).Bool(true);
-        });
+            found.Add((
+                arguments.ReadInt32(), (Reach)Math.Clamp(arguments.ReadInt32(), 0, (int)Reach.None),
+                arguments.ReadNullableText()));
+        }
+
+        arguments.End();
+        member()?.OnChecked(found);
+        response.Rows(1).Bool(true);
+        return ValueTask.CompletedTask;
     }
 
-    public ValueTask FailOverAsync(RequestContext context, ResponseBuilder response)
-    {
-        var arguments = context.Arguments(1);
-        bool acceptsLoss = arguments.ReadBool();
-        arguments.End();
-        return router.ExecuteAsync(context, response, async () =>
-        {
-            await _operator.FailOverAsync(acceptsLoss, context.Token).ConfigureAwait(false);
-            response.Rows(1).Bool(true);
-        });
-    }
-
-    public ValueTask PauseAsync(RequestContext context, ResponseBuilder response)
-    {
-        var arguments = context.Arguments(1);
-        long milliseconds = arguments.ReadInt64();
-        arguments.End();
-        return router.ExecuteAsync(context, response, async () =>
-        {
-            long until = await _operator.PauseAsync(milliseconds).ConfigureAwait(false);
-            response.Rows(1).Int64(until == 0 ? null : until * 1000);
-        });
-    }
-
-    public ValueTask ConfigureAsync(RequestContext context, ResponseBuilder response)
-    {
-        var arguments = context.Arguments(4);
-        var mode = ModeOf(arguments.ReadNullableText());
-        int? needed = arguments.ReadNullableInt32();
-        long? afterMs = arguments.ReadNullableInt64();
-        long? maxLag = arguments.ReadNullableInt64();
-        arguments.End();
-        CheckRange("the number of standbys", needed, 1, MostStandbys);
-        CheckRange("failover_after in milliseconds", afterMs, LeastFailoverMs, MostFailoverMs);
-        CheckRange("max_lag in bytes", maxLag, 0, long.MaxValue);
-        return router.ExecuteAsync(context, response, async () =>
-        {
-            await _operator.ConfigureAsync(mode, needed, (int?)afterMs, maxLag, context.Token)
-                .ConfigureAwait(false);
-            response.Rows(1).Bool(true);
-        });
-    }
-
-    /// <summary>On an operator's word alone, and without the cluster.</summary>
-    public async ValueTask DetachAsync(RequestContext context, ResponseBuilder response)
+    /// <summary>As the leader has last told this member, so that it needs no majority.</summary>
+    public ValueTask GetStatusAsync(RequestContext context, ResponseBuilder response)
     {
         context.Arguments(0).End();
-        var database = member() ?? throw new PgraftException(
-            StatusCode.WrongState, "the worker has not started yet");
-        await database.DetachAsync().ConfigureAwait(false);
-        response.Rows(1).Bool(true);
-    }
-
-    // The primary's worker ends in a switchover, and a request that it had would have no answer.
-    private async Task LeadElsewhereAsync(int target, RequestContext context)
-    {
         var state = leader.RequireManaged();
-        if (state.Primary == node.LeaderId && target != state.Primary)
-        {
-            await node.TransferLeadershipAsync(target, context.Token).ConfigureAwait(false);
-            throw new PgraftException(StatusCode.NotLeader, "another member leads now");
-        }
+        var status = member()?.View?.Status
+            ?? new DatabaseStatus(DatabaseState.Unknown, "this member does not take part");
+        response.Rows(7).Text(DatabaseStatus.NameOf(status.State)).Bool(status.TakesWrites)
+            .Text(status.Reason)
+            .Int32(status.State is DatabaseState.Unknown or DatabaseState.NoPrimary
+                ? null
+                : state.Primary)
+            .Text(status.Survives?.ToString()).Int32(status.Survives?.Servers)
+            .Text(status.Survives is { } survives ? string.Join(',', survives.NeededZones) : null);
+        return ValueTask.CompletedTask;
     }
 
-    private static SyncMode? ModeOf(string? text) => text switch
+    public ValueTask GetHistoryAsync(RequestContext context, ResponseBuilder response)
     {
-        null => null,
-        "async" => SyncMode.Async,
-        "sync" => SyncMode.Sync,
-        "strict" => SyncMode.Strict,
-        _ => throw new PgraftException(
-            StatusCode.BadArgument, $"\"{text}\" is not a valid "
-                + "mode", null, "Use async, sync or strict."),
-    };
-
-    private static void CheckRange(string what, long? value, long least, long most)
-    {
-        if (value < least || value > most)
+        context.Arguments(0).End();
+        var events = leader.RequireManaged().Events;
+        response.Rows(11);
+        foreach (var change in events)
         {
-            throw new PgraftException(
-                StatusCode.BadArgument,
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"{what} must be {least} to {most}, not {value}"));
+            response.Int64(change.Number).Int64(change.AtMs * 1000).Text(change.KindName)
+                .Int64(change.Epoch).Int32(change.From == 0 ? null : change.From)
+                .Int32(change.To == 0 ? null : change.To).Text(change.Cause)
+                .Text(change.OrderedBy.Length == 0 ? null : change.OrderedBy)
+                .Text(FailoverEvent.LsnText(change.FromLsn))
+                .Text(FailoverEvent.LsnText(change.ToLsn)).Int64(change.PauseMs);
         }
+
+        return ValueTask.CompletedTask;
+    }
+
+    public ValueTask GetZonesAsync(RequestContext context, ResponseBuilder response)
+    {
+        context.Arguments(0).End();
+        response.Rows(2);
+        foreach (var (nodeId, zone) in leader.State?.Zones ?? [])
+        {
+            response.Int32(nodeId).Text(zone);
+        }
+
+        return ValueTask.CompletedTask;
     }
 
     private static DatabaseReport ReadReport(RequestContext context)

@@ -7,11 +7,13 @@
 using System.Diagnostics;
 
 using PgRaft.Consensus;
+using PgRaft.Server.Database;
 
 namespace PgRaft.Server.Requests;
 
 internal sealed class FindingReport(
-    NodeOptions options, IReadOnlyList<Finding> ofSettings, Func<string?> httpTrouble)
+    NodeOptions options, IReadOnlyList<Finding> ofSettings, Func<string?> httpTrouble,
+    Func<DatabaseView?> database)
 {
     private IReadOnlyList<Finding> _ofSettings = ofSettings;
 
@@ -37,6 +39,7 @@ internal sealed class FindingReport(
             .. CertificateFindings.Of(facts, DateTimeOffset.UtcNow),
             .. AuthenticationFindings.Of(facts),
             .. ReachFindings.Of(status, facts, Stopwatch.GetTimestamp()),
+            .. database() is { } view ? DatabaseFindings.Of(view, facts.Peers.Count) : [],
         ];
     }
 }

@@ -29,12 +29,12 @@ public sealed class DatabaseColumnTests : ServerTest
         await Poll.UntilAsync(
             "the lag is seen",
             () => cluster.Servers[3].ScalarAsync<bool>(
-                $"SELECT lag_bytes > {Written} AND lag > '0.5 s' FROM pgraft.cluster "
-                    + "WHERE node_id = 2"));
+                $"SELECT lag_bytes > {Written} AND lag > '0.5 s' AND sync = 'async' "
+                    + "FROM pgraft.cluster WHERE node_id = 2"));
         Assert.Equal(
             [
                 $"1|primary|1||127.0.0.1:{primary.Port}|",
-                $"2|standby|1|sync|127.0.0.1:{cluster.Servers[2].Port}|"
+                $"2|standby|1|async|127.0.0.1:{cluster.Servers[2].Port}|"
                     + "its replay is delayed or paused",
                 $"3|standby|1|sync|127.0.0.1:{cluster.Servers[3].Port}|",
             ],
@@ -46,7 +46,8 @@ public sealed class DatabaseColumnTests : ServerTest
     [Fact]
     [ValuesOf(
         "pgraft.failover", "epoch", "phase", "primary_id", "successor_id", "mode", "standbys",
-        "failover_after", "maintenance_until", "max_lag_bytes", "standbys_in_force")]
+        "failover_after", "maintenance_until", "max_lag_bytes", "standbys_in_force",
+        "standbys_automatic")]
     public async Task The_rules_are_those_that_were_set()
     {
         const string Rules = """
@@ -67,6 +68,8 @@ public sealed class DatabaseColumnTests : ServerTest
         await Poll.UntilAsync(
             "two standbys are in force",
             () => server.ScalarAsync<bool>("SELECT standbys_in_force = 2 FROM pgraft.failover"));
+        Assert.False(await server.ScalarAsync<bool>(
+            "SELECT standbys_automatic FROM pgraft.failover"));
 
         // As release 1.1 declared it.
         Assert.Equal(

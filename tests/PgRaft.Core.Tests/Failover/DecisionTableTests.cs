@@ -57,6 +57,8 @@ public sealed class DecisionTableTests
         ["running: the primary's disk is nearly full or its server keeps crashing, and a "
             + "standby has neither problem"]
             = Of(Running, Well with { HasProblem = true }, 1, 2, 3),
+        ["running: in `strict`, too few standbys get the primary's WAL, and they reach each other"]
+            = Of(Running with { Mode = SyncMode.Strict }, Well with { Rescuer = 2 }, 1, 2, 3),
         ["running: the primary hands over, and its successor has all commits"]
             = Of(Running with { Successor = 2 }, Well with { IsDrained = true }, 1, 2, 3),
         ["running: a standby has begun or ceased to follow the primary"] = Of(Running, Well, 1, 2),
@@ -74,6 +76,15 @@ public sealed class DecisionTableTests
             + "commits"] = Of(Vacant, null, 2, 3),
         ["promoting: the appointed server is silent for `failover_after`"]
             = Of(Promoting, null, 1, 3),
+        ["promoting: the appointed server cannot take over, and another has all acknowledged "
+            + "commits"] = LeaderDecision.Next(
+                Promoting,
+                new LeaderObservations(
+                    Now, 0,
+                    [
+                        new() { NodeId = 2, HeardMs = Now, Report = new(2, 50), Unfit = "stuck" },
+                        new() { NodeId = 3, HeardMs = Now, Report = new(2, 50) },
+                    ])).Step,
     };
 
     private static readonly Dictionary<string, MemberStep> Member = new()

@@ -16,6 +16,10 @@ public sealed class FailoverStateTests
         History = new TimelineHistory(new Timeline(1, 0, 0)),
         Quorums = [new SyncQuorum(2, 1, 1, 3)],
         SystemId = 77,
+        Resumptions = [new Resumption(1, 50)],
+        AreStandbysAutomatic = true,
+        Zones = [new MemberZone(2, "A")],
+        Events = [new() { Number = 1, Epoch = 1, Kind = EventKind.Start, Cause = "é" }],
     };
 
     private readonly StateMachine _machine = new();

@@ -88,6 +88,17 @@ public sealed class LeaderDecisionTests
         Assert.Equal(1, Appointed(Reported(3, 50, 1), Reported(2, 50, 1), Reported(1, 50, 1)));
     }
 
+    // Node 3 could not be rewound without the lost primary's vote.
+    [Theory]
+    [InlineData(SyncMode.Sync, 2)]
+    [InlineData(SyncMode.Strict, 3)]
+    public void An_unfit_server_with_more_WAL_is_passed_over_unless_commits_would_need_it(
+        SyncMode mode, int appointed) => Assert.Equal(
+            appointed,
+            Next(
+                Vacant with { Mode = mode, Quorums = [new SyncQuorum(1, 1, 2)] },
+                Reported(2, 50, 1), Reported(3, 60, 1) with { Unfit = "slow" }).Quorum?.Primary);
+
     [Fact]
     public void A_server_that_may_not_be_promoted_is_waited_for_rather_than_its_wal_lost() =>
         Assert.Equal(default, Next(Vacant, Reported(2, 60, 0), Reported(3, 50, 1)));

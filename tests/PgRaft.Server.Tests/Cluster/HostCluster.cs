@@ -155,7 +155,7 @@ internal sealed class HostCluster : IAsyncDisposable
         return options with
         {
             Http = new HttpOptions(true, "127.0.0.1", HttpPort(id)),
-            Database = new DatabaseOptions(_servers is not null),
+            Database = new DatabaseOptions(_servers is not null, Zone: $"z{id}"),
             DatabaseDirectory = _servers?[id].Directory ?? "",
             Node = _change(options.Node with
             {

@@ -1,7 +1,9 @@
 // What monitoring and load balancers see of a managed database.
 using System.Text.Json;
+using System.Text.Json.Nodes;
 
 using PgRaft.Server.Protocol;
+using PgRaft.Server.Tests.Cluster;
 using PgRaft.Server.Tests.Fakes;
 using PgRaft.Server.Tests.Http;
 using PgRaft.Server.Tests.Metrics;
@@ -56,6 +58,7 @@ public sealed class DatabaseSeenTests
             ("/synchronous", 503, 200),
             ("/asynchronous", 503, 503),
             ("/read-only", 200, 200),
+            ("/read-only-sync", 200, 200),
             ("/health", 200, 200),
             ("/readiness", 200, 200),
             ("/liveness", 200, 200),
@@ -86,9 +89,65 @@ public sealed class DatabaseSeenTests
         await Eventually.GetAsync(
             () => cluster.CallAsync(1, RequestCode.Database),
             answer => answer.Rows.Length == 3 && answer.Rows[2][7] is string note
-                && note.Contains("pg_hba.conf", StringComparison.Ordinal),
+                && note.Contains("it receives no WAL", StringComparison.Ordinal),
             "it is said");
     }
+
+    [Fact]
+    [ValuesOf(
+        "pgraft_database_state", "pgraft_database_in_maintenance",
+        "pgraft_database_last_pause_seconds", "pgraft_database_zone",
+        "pgraft_database_survives_servers", "pgraft_database_survives_zone")]
+    public async Task Scrapes_and_Patronis_paths_tell_of_the_database_as_a_whole()
+    {
+        await using var cluster = await FailoverTests.StartAsync(new FakeServers());
+        await cluster.CallAsync(3, RequestCode.Switchover, 2);
+        var scrape = await Eventually.GetAsync(
+            () => Scrape.OfAsync(cluster, 3),
+            seen => seen["pgraft_database_state{state=\"healthy\"}"] == 1
+                && seen.Samples.ContainsKey("pgraft_database_last_pause_seconds"),
+            "it is healthy again");
+
+        Assert.InRange(scrape["pgraft_database_last_pause_seconds"], 0.001, 20);
+        Assert.Equal(0, scrape["pgraft_database_in_maintenance"]);
+        Assert.Equal(1, scrape["pgraft_database_survives_servers"]);
+        Assert.Equal(1, scrape["pgraft_database_zone{zone=\"z3\"}"]);
+        Assert.Equal(1, scrape["pgraft_database_survives_zone{zone=\"z2\"}"]);
+        Assert.Equal("replica", (string?)(await JsonAsync(cluster, 3, "/patroni"))["role"]);
+        var primary = await JsonAsync(cluster, 2, "/patroni");
+        Assert.Equal(("primary", 2), ((string?)primary["role"], (int?)primary["timeline"]));
+        await Eventually.GetAsync(
+            async () => string.Join(
+                ", ",
+                (await JsonAsync(cluster, 3, "/cluster"))["members"]!.AsArray()
+                    .Select(m => $"{m!["name"]} {m["role"]} {m["state"]}")),
+            all => all == "1 sync_standby streaming, 2 leader running, 3 sync_standby streaming",
+            "both standbys stream");
+        var row = Assert.Single((await JsonAsync(cluster, 3, "/history")).AsArray())!;
+        Assert.Equal("1 as requested 2", $"{row[0]} {row[2]} {row[4]}");
+    }
+
+    [Fact]
+    public async Task A_standby_without_a_leader_leaves_the_read_pool_and_knows_no_lag()
+    {
+        await using var cluster = await FailoverTests.StartAsync(new FakeServers());
+        int port = cluster.HttpPort(3);
+
+        await cluster.StopNodeAsync(1);
+        await cluster.StopNodeAsync(2);
+
+        await Eventually.GetAsync(
+            () => HttpHost.GetAsync(port, "/replica"), answer => answer.Status == 503, "it leaves");
+        Assert.Equal(503, (await HttpHost.GetAsync(port, "/sync")).Status);
+        Assert.Equal(200, (await HttpHost.GetAsync(port, "/liveness")).Status);
+        var scrape = await Scrape.OfAsync(cluster, 3);
+        Assert.Equal(1, scrape["pgraft_database_state{state=\"unknown\"}"]);
+        Assert.DoesNotContain("pgraft_database_lag_bytes", scrape.Samples.Keys);
+        Assert.DoesNotContain("pgraft_database_is_synchronous", scrape.Samples.Keys);
+    }
+
+    private static async Task<JsonNode> JsonAsync(HostCluster cluster, int nodeId, string path) =>
+        JsonNode.Parse((await HttpHost.GetAsync(cluster.HttpPort(nodeId), path)).Body)!;
 
     private static long? LagIn(string statusJson)
     {

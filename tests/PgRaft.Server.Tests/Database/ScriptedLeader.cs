@@ -43,7 +43,7 @@ internal sealed class ScriptedLeader : IAsyncDisposable
 
     public DatabaseLeader Leader { get; }
 
-    public DatabaseOperator Operator => new(Leader);
+    public DatabaseOperator Operator => new(Leader, "a test");
 
     public FailoverState State => Node.StateMachine.Failover!;
 

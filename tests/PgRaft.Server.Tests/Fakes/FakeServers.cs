@@ -105,6 +105,8 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
 
     public Task<ServerState> EndSessionsAsync() => GetStateAsync();
 
+    public Task<ServerState> CheckUpstreamsAsync() => GetStateAsync();
+
     public Task<ServerState> SetTokensAsync(IReadOnlyList<MemberToken> tokens) => GetStateAsync();
 
     public async Task<ServerState> SetRoleAsync(RoleSettings role, string connInfo)

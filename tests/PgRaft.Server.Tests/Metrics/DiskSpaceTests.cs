@@ -85,7 +85,7 @@ public sealed class DiskSpaceTests
         var options = TestHost.Options("/").Node;
         var counters = new RequestCounters(1);
         var publisher = new StatusPublisher(new StatusRecorder(), counters, default);
-        var findings = new FindingReport(options, [], () => null);
+        var findings = new FindingReport(options, [], () => null, () => null);
         return new MetricsPage(
             new NodeReport(options, publisher, new StateMachine(), counters, findings),
             new DiskSpaceReader(read));

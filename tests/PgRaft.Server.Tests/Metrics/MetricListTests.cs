@@ -8,6 +8,7 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 
 using PgRaft.Server.Metrics;
+using PgRaft.Server.Protocol;
 using PgRaft.Server.Tests.Cluster;
 using PgRaft.Server.Tests.Database;
 using PgRaft.Server.Tests.Fakes;
@@ -39,9 +40,13 @@ public partial class MetricListTests
         await cluster.WaitForLeaderAsync();
 
         // Only a standby has a lag, and only the leader knows of the others.
+        await cluster.CallAsync(3, RequestCode.Switchover, 3);
         await Eventually.GetAsync(
             () => Scrape.OfAsync(cluster, 2),
-            page => page.Samples.ContainsKey("pgraft_database_lag_bytes"), "a standby has a lag");
+            page => page.Samples.ContainsKey("pgraft_database_lag_bytes")
+                && page.Samples.ContainsKey("pgraft_database_last_pause_seconds")
+                && page.Samples.ContainsKey("pgraft_database_survives_servers"),
+            "a standby has a lag, and writes work again");
         var pages = await Task.WhenAll(
             cluster.Running().Select(id => Scrape.OfAsync(cluster, id)));
         var scraped = Exposition.Merged(pages);

@@ -35,8 +35,8 @@ public class BoundsTests
         var meters = new RequestMeters();
         var budget = new MemoryBudget(Wire.MaxFrameBytes);
         var dispatcher = new RequestDispatcher(
-            null!, null!, null!, null!, null!, null!, new RequestCounters(0), meters, budget,
-            NullLogger.Instance, TestContext.Current.CancellationToken);
+            null!, null!, null!, null!, null!, null!, null!, new RequestCounters(0), meters,
+            budget, NullLogger.Instance, TestContext.Current.CancellationToken);
         using var response = new ResponseBuilder(budget);
         byte[] frame = new byte[Wire.LengthBytes + Wire.HeaderBytes];
         new RequestHeader(RequestCode.KvPut, 0, 7, 1000, 0).Write(frame, 0);

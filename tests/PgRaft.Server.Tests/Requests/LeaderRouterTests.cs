@@ -297,7 +297,7 @@ public sealed class LeaderRouterTests : IAsyncLifetime
 
     [Theory]
     [InlineData((int)RequestCode.Init)]
-    [InlineData((int)RequestCode.AddNode)]
+    [InlineData((int)RequestCode.UpstreamResults)]
     [InlineData((int)RequestCode.KvGet)]
     public async Task Other_requests_are_not_taken_from_members(int code)
     {

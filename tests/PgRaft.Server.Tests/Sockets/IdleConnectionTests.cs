@@ -25,9 +25,8 @@ public class IdleConnectionTests
 
         // Refused at once: it is the frame that is large.
         var dispatcher = new RequestDispatcher(
-            null!, null!, null!, null!, null!, null!, new RequestCounters(0), new RequestMeters(),
-            budget,
-            NullLogger.Instance, token);
+            null!, null!, null!, null!, null!, null!, null!, new RequestCounters(0),
+            new RequestMeters(), budget, NullLogger.Instance, token);
         using var listener = new TcpListener(System.Net.IPAddress.Loopback, 0);
         listener.Start();
         using var client = new TcpClient();

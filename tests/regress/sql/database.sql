@@ -2,19 +2,28 @@
 SELECT * FROM pgraft.cluster;
 SELECT statement, test.outcome('SELECT ' || statement) AS outcome
 FROM unnest(ARRAY[
+	$$* FROM pgraft.database$$,
+	$$* FROM pgraft.failover_history$$,
 	$$pgraft_switchover()$$,
 	$$pgraft_switchover(1)$$,
 	$$pgraft_failover()$$,
 	$$pgraft_failover(true)$$,
+	$$pgraft_failover('true')$$,
+	$$pgraft_failover('1')$$,
 	$$pgraft_maintenance('10 min')$$,
 	$$pgraft_maintenance('1 month')$$,
 	$$pgraft_maintenance()$$,
 	$$pgraft_configure_failover()$$,
 	$$pgraft_configure_failover('semi')$$,
-	$$pgraft_configure_failover(standbys => 0)$$,
+	$$pgraft_configure_failover(' Strict')$$,
+	$$pgraft_configure_failover(standbys => -1)$$,
 	$$pgraft_configure_failover(failover_after => '1 ms')$$,
 	$$pgraft_configure_failover(failover_after => '1 year')$$,
 	$$pgraft_configure_failover(max_lag => -1)$$]) AS statement;
+
+-- Zones are listed with commas.
+ALTER SYSTEM SET pgraft.zone = 'a,b';
+ALTER SYSTEM SET pgraft.zone = E'a\nb';
 
 -- Every change of the database commits without a permit.
 CREATE TABLE test.unmanaged (i integer);

@@ -48,6 +48,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft_health_check()'), ('pgraft.get_health()'), ('pgraft.get_endpoint_health()'),
 	('pgraft.get_findings()'), ('pgraft.get_leadership_changes()'),
 	('pgraft.get_cluster()'), ('pgraft.get_failover()'), ('pgraft.get_failover_state()'),
+	('pgraft.get_database()'), ('pgraft.get_failover_history()'), ('pgraft.get_zones()'),
 	('pgraft_switchover(2)'), ('pgraft_failover(true)'),
 	('pgraft_maintenance(''1 min'')'), ('pgraft_configure_failover(''sync'')'),
 	('pgraft_detach()');

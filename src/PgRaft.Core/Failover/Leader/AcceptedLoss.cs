@@ -4,7 +4,8 @@
 namespace PgRaft.Core.Failover;
 
 /// <param name="OrderedMs">When the operator said so.</param>
-internal sealed record AcceptedLoss(long OrderedMs)
+/// <param name="OrderedBy">Who.</param>
+internal sealed record AcceptedLoss(long OrderedMs, string OrderedBy)
 {
     // What a server has that is slow to report would be lost for good.
     private const int ReportWaitMs = 5000;
@@ -31,7 +32,8 @@ internal sealed record AcceptedLoss(long OrderedMs)
         {
             Members =
             [
-                .. seen.Members.Select(m => m with { IsRestored = false, IsRestarted = false }),
+                .. seen.Members.Select(
+                    m => m with { IsRestored = false, IsRestarted = false, Unfit = null }),
             ],
             ReportDeadlineMs = deadlineMs,
         });
@@ -47,10 +49,13 @@ internal sealed record AcceptedLoss(long OrderedMs)
         }
 
         // Until a standby has caught up, the new primary alone has all that is left.
-        var next = LeaderDecision.FirstQuorumOf(state, seen, alone.Primary);
+        var next = QuorumChoice.First(state, seen, alone.Primary);
         return LeaderOrder.Propose(
             state, state.Appointed(state.Epoch, next) with { Successor = 0, Quorums = [alone] },
-            "an operator has accepted the loss of commits");
+            "an operator has accepted the loss of commits") with
+        {
+            OrderedBy = OrderedBy,
+        };
     }
 
     // Of the others than the last primary, which was to be replaced. What they have is known for

@@ -33,6 +33,13 @@ internal static class Bootstrap
             History = new TimelineHistory(history),
             Quorums = [new SyncQuorum(primaries[0].NodeId, 0)],
         };
+        first = cluster.DataVersion < DataVersions.WithFailoverSections ? first : first with
+        {
+            AreStandbysAutomatic = true,
+            NeededStandbys = FailoverState.StandbysFor(cluster.Members.Count),
+            IsFailoverAfterChosen = true,
+            FailoverAfterMs = FailoverState.DefaultFailoverAfterMs,
+        };
         return LeaderOrder.Propose(null, first, "management begins");
     }
 

@@ -17,6 +17,12 @@ public readonly record struct ClusterView(
 public readonly record struct LeaderOrder(
     FailoverState? Proposal = null, string? Reason = null, bool MustYield = false)
 {
+    /// <summary>Node id of the member that is to lead instead; 0 = it goes on.</summary>
+    public int NextLeader { get; init; }
+
+    /// <summary>The operator whose order it is; null = the leader's own.</summary>
+    public string? OrderedBy { get; init; }
+
     /// <summary>Proposes a state in the place of another, and of no later one.</summary>
     public static LeaderOrder Propose(FailoverState? before, FailoverState next, string? reason) =>
         new(next with { Revision = (before?.Revision ?? 0) + 1 }, reason);

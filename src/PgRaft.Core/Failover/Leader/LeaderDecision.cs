@@ -7,6 +7,8 @@
 //              are heard can replace it
 //              primary has restarted                                   ends the epoch
 //              primary has a problem, and a standby has none           has it hand over
+//              strict: too few standbys get its WAL, and they reach    ends the epoch
+//              each other
 //              primary hands over, and its successor has all commits   ends the epoch
 //              standbys were lost or have come                         sets another quorum
 //              a new quorum has all the WAL that older ones had        drops the older ones
@@ -20,6 +22,7 @@
 //                                                                      the one with the most WAL
 //   promoting  the appointed server is silent for failover_after,      ends the epoch
 //              or has withdrawn its report
+//              it has turned out unfit, and a fit one has all commits  ends the epoch
 //
 // Threading: pure. Failure: none.
 namespace PgRaft.Core.Failover;
@@ -66,6 +69,12 @@ public readonly record struct LeaderAction(
 /// <summary>Decides for the leader.</summary>
 public static class LeaderDecision
 {
+    /// <summary>The reason for the end of an epoch in a switchover.</summary>
+    public const string HandedOver = "the primary has handed over";
+
+    // Less is replayed in a moment.
+    private const long NotableBacklogBytes = 16L << 20;
+
     /// <summary>The next step; it is proposed with the epoch of the state.</summary>
     public static LeaderAction Next(FailoverState state, LeaderObservations seen) =>
         state.Phase switch
@@ -84,11 +93,13 @@ public static class LeaderDecision
     /// <summary>The standbys that a healthy primary can hand over to, the best first.</summary>
     public static IEnumerable<MemberObservation> Successors(
         FailoverState state, IEnumerable<MemberObservation> members) =>
-        members.Where(m => m.NodeId != state.Primary && m.Priority > 0
-                && m.FollowsEpoch == state.Epoch)
+        members.Where(m => m.NodeId != state.Primary && m.FollowsEpoch == state.Epoch
+                && m is { Priority: > 0, IsUnknown: false, Unfit: null })
             .OrderBy(m => m.IsDelayed)
             .ThenBy(m => m.HasProblem)
             .ThenByDescending(m => m.Priority)
+            .ThenBy(m => m.BacklogBytes / NotableBacklogBytes)
+            .ThenBy(m => state.AreApart(state.Primary, m.NodeId))
             .ThenByDescending(m => m.FlushedLsn);
 
     /// <summary>Whether a server may become the primary without losing more than is allowed.
@@ -100,7 +111,7 @@ public static class LeaderDecision
     public static bool MayReplacePrimary(FailoverState state, LeaderObservations seen)
     {
         // Reports only help if one of those who give them can be promoted.
-        var heard = seen.Members.Where(m => IsHeard(state, seen, m)).ToArray();
+        var heard = seen.Members.Where(m => !m.IsUnknown && seen.Hears(state, m)).ToArray();
         return !seen.IsPaused && heard.Any(m => m.Priority > 0 && IsNearEnough(state, m))
             && Covers(state, seen, heard);
     }
@@ -108,8 +119,9 @@ public static class LeaderDecision
     /// <summary>From where the WAL of the server that has just been appointed may differ from a
     /// standby's on the same timeline; else null.</summary>
     public static ulong? ResumesAt(FailoverState appointed, LeaderObservations seen) =>
-        seen.Members.FirstOrDefault(m => m.NodeId == appointed.Primary) is
-        { Report.AgreedLsn: var lsn } and ({ IsRestarted: true } or { HasForeignWal: true })
+        seen.Members.FirstOrDefault(
+            m => m.NodeId == appointed.Primary && (m.IsRestarted || m.HasForeignWal))
+            ?.Report?.AgreedLsn is { } lsn
         && seen.Members.Any(m => m.Report?.Epoch != appointed.Epoch || m.Report?.AgreedLsn > lsn)
             ? lsn
             : null;
@@ -123,14 +135,27 @@ public static class LeaderDecision
         !IsHeard(state, seen, state.Primary) ? End("the appointed server is silent")
         : seen.Members.Any(m => m.NodeId == state.Primary && (m.HasWithdrawn || m.IsLeftAlone))
             ? End("the appointed server has restarted or failed")
+        : HasBetterCandidate(state, seen) ? End("the appointed server cannot take over")
         : Wait("the appointed server promotes itself");
+
+    private static bool HasBetterCandidate(FailoverState state, LeaderObservations seen) =>
+        seen.Members.Any(m => m.NodeId == state.Primary && m.Unfit is not null)
+        && Candidates(state, seen).Any(m => WouldWrite(state, seen, m));
+
+    // Standbys with more WAL have to be rewound first, which may need the old primary's vote.
+    private static bool WouldWrite(
+        FailoverState state, LeaderObservations seen, MemberObservation candidate) =>
+        candidate.IsReady && (state.Mode != SyncMode.Strict || QuorumChoice.Of(
+            state, candidate.NodeId,
+            seen.Members.Where(m => m.Report?.Epoch == state.Epoch
+                && m.Report?.AgreedLsn <= candidate.Report?.AgreedLsn)) is not null);
 
     // A member reports once in an epoch.
     private static LeaderAction AwaitReports(FailoverState state, LeaderObservations seen)
     {
         var action = Appoint(state, seen);
         return action.Step == LeaderStep.Wait
-            && seen.Members.Any(m => m.HasWithdrawn && !m.IsLeftAlone && IsHeard(state, seen, m))
+            && seen.Members.Any(m => m.HasWithdrawn && !m.IsLeftAlone && seen.Hears(state, m))
             ? End("a server has restarted since its report")
             : action;
     }
@@ -154,13 +179,21 @@ public static class LeaderDecision
         if (state.Successor != 0)
         {
             return primary.IsDrained && HasSuccessorAll(state, seen, primary)
-                ? End("the primary has handed over")
+                ? End(HandedOver)
                 : Wait("the successor does not have all commits yet");
+        }
+
+        if (primary.Rescuer != 0 && MayReplacePrimary(state, seen))
+        {
+            return End("too few standbys get the primary's WAL") with
+            {
+                Successor = primary.Rescuer,
+            };
         }
 
         var successor = primary.HasProblem && !seen.IsPaused
             ? Successors(state, seen.Members)
-                .FirstOrDefault(m => !m.HasProblem && !m.IsDelayed && IsHeard(state, seen, m))
+                .FirstOrDefault(m => !m.HasProblem && !m.IsDelayed && seen.Hears(state, m))
             : null;
         return successor is null
             ? KeepQuorum(state, seen, primary)
@@ -175,18 +208,20 @@ public static class LeaderDecision
     private static bool HasSuccessorAll(
         FailoverState state, LeaderObservations seen, PrimaryObservation primary) =>
         seen.Members.Any(m => m.NodeId == state.Successor && m.FollowsEpoch == state.Epoch
-            && m.FlushedLsn >= primary.WalEndLsn && IsHeard(state, seen, m));
+            && m.FlushedLsn >= primary.WalEndLsn && seen.Hears(state, m));
 
     private static LeaderAction KeepQuorum(
         FailoverState state, LeaderObservations seen, PrimaryObservation primary)
     {
         var present = state.Quorums[^1];
-        var wanted = QuorumOf(
+        var wanted = QuorumChoice.Of(
             state, state.Primary,
-            seen.Members.Where(m => m.FollowsEpoch == state.Epoch && IsHeard(state, seen, m)));
-        if (wanted is null && present.Needed != state.NeededStandbys)
+            seen.Members.Where(m => m.FollowsEpoch == state.Epoch && seen.Hears(state, m)));
+        if (wanted is null
+            && (present.Needed > state.NeededStandbys || !QuorumChoice.IsEnough(state, present)))
         {
-            return new LeaderAction(LeaderStep.SetQuorum, QuorumOfAll(state, seen, state.Primary));
+            return new LeaderAction(
+                LeaderStep.SetQuorum, QuorumChoice.OfAll(state, seen, state.Primary));
         }
 
         if (wanted is not null && !wanted.Equals(present)
@@ -212,7 +247,9 @@ public static class LeaderDecision
         bool isClosed = seen.NowMs >= seen.PermitsEndMs
             || reported.Any(m => m.NodeId == state.Primary);
         bool mayHearMore = seen.NowMs < seen.ReportDeadlineMs && seen.Members.Any(
-            m => m.Priority > 0 && IsHeard(state, seen, m) && !reported.Contains(m));
+            m => m.Priority > 0 && (m.Unfit is null || state.Mode == SyncMode.Strict)
+                && seen.Hears(state, m) && !reported.Contains(m)
+                && !(m.IsUnknown && m.NodeId == state.Primary));
         if (!isClosed || mayHearMore)
         {
             return Wait(isClosed
@@ -225,20 +262,32 @@ public static class LeaderDecision
             return Wait("the primary has restarted, and not all standbys have reported their WAL");
         }
 
-        var next = reported
-            .Where(m => m.Priority > 0 && IsHeard(state, seen, m) && IsNearEnough(state, m)
-                && HasAll(state, seen, reported, m))
-            .OrderByDescending(m => m.NodeId == state.Successor)
+        var next = Candidates(state, seen)
+            .OrderByDescending(m => m.NodeId == state.Successor && m.Unfit is null)
+            .ThenByDescending(m => WouldWrite(state, seen, m))
             .ThenBy(m => m.IsDelayed)
             .ThenByDescending(m => m.Report!.Value.AgreedLsn)
+            .ThenByDescending(m => m.IsReady)
             .ThenByDescending(m => m.IsRestarted && m.NodeId == state.Primary)
             .ThenByDescending(m => m.Priority)
             .ThenByDescending(m => m.NodeId == state.Primary)
+            .ThenBy(m => m.BacklogBytes / NotableBacklogBytes)
+            .ThenBy(m => state.AreApart(state.Primary, m.NodeId))
+            .ThenBy(m => m.BacklogBytes)
             .ThenBy(m => m.NodeId)
             .FirstOrDefault();
         return next is null
             ? Wait("no server that may be promoted is known to have all acknowledged commits")
-            : new LeaderAction(LeaderStep.Appoint, FirstQuorumOf(state, seen, next.NodeId));
+            : new LeaderAction(LeaderStep.Appoint, QuorumChoice.First(state, seen, next.NodeId));
+    }
+
+    // Those that could be appointed without losing a commit.
+    private static IEnumerable<MemberObservation> Candidates(
+        FailoverState state, LeaderObservations seen)
+    {
+        var reported = seen.Members.Where(m => m.Report?.Epoch == state.Epoch).ToArray();
+        return reported.Where(m => m.Priority > 0 && seen.Hears(state, m)
+            && IsNearEnough(state, m) && HasAll(state, seen, reported, m));
     }
 
     // A primary that was put back from a snapshot is given away by a standby with more WAL. So all
@@ -247,7 +296,7 @@ public static class LeaderDecision
         FailoverState state, LeaderObservations seen, MemberObservation[] reported) =>
         seen.NowMs < seen.RestartDeadlineMs && reported.Any(m => m.IsRestarted)
         && seen.Members.Any(
-            m => !m.IsLeftAlone && IsHeard(state, seen, m) && !reported.Contains(m))
+            m => !m.IsLeftAlone && seen.Hears(state, m) && !reported.Contains(m))
         && (state.Mode == SyncMode.Async
             || !Covers(state, seen, [.. reported.Where(m => !m.IsRestarted)]));
 
@@ -284,42 +333,6 @@ public static class LeaderDecision
                 m => m.Report is { } other && other.Epoch == state.Epoch
                     && other.AgreedLsn > own.AgreedLsn));
 
-    /// <summary>What the commits of a server that is appointed now depend on. In strict mode too
-    /// few may have reported; its commits wait for the others then.</summary>
-    public static SyncQuorum FirstQuorumOf(
-        FailoverState state, LeaderObservations seen, int primary)
-    {
-        var heard = seen.Members.Where(
-            m => m.Report?.Epoch == state.Epoch && IsHeard(state, seen, m));
-        return QuorumOf(state, primary, heard) ?? QuorumOfAll(state, seen, primary);
-    }
-
-    // Where strict mode has too few standbys, commits wait for whichever members come.
-    private static SyncQuorum QuorumOfAll(
-        FailoverState state, LeaderObservations seen, int primary) => new(
-            primary, state.NeededStandbys,
-            [.. seen.Members.Select(m => m.NodeId).Where(id => id != primary)]);
-
-    // Null in strict mode if there are too few: then commits wait.
-    // A commit that only servers have which cannot be promoted would keep all others from it, so
-    // those count only if there are too few others.
-    private static SyncQuorum? QuorumOf(
-        FailoverState state, int primary, IEnumerable<MemberObservation> standbys)
-    {
-        var all = standbys.Where(m => m.NodeId != primary).ToArray();
-        var able = all.Where(m => m.Priority > 0).ToArray();
-        int[] ids = state.Mode == SyncMode.Async
-            ? []
-            : [.. (able.Length < state.NeededStandbys ? all : able).Select(m => m.NodeId)];
-        return state.Mode == SyncMode.Strict && ids.Length < state.NeededStandbys
-            ? null
-            : new SyncQuorum(primary, Math.Min(state.NeededStandbys, ids.Length), ids);
-    }
-
     private static bool IsHeard(FailoverState state, LeaderObservations seen, int nodeId) =>
-        seen.Members.Any(m => m.NodeId == nodeId && IsHeard(state, seen, m));
-
-    private static bool IsHeard(
-        FailoverState state, LeaderObservations seen, MemberObservation member) =>
-        seen.NowMs - member.HeardMs <= state.FailoverAfterMs;
+        seen.Members.Any(m => m.NodeId == nodeId && seen.Hears(state, m));
 }

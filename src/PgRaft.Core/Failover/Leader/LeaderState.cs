@@ -24,9 +24,11 @@ public sealed class LeaderState
     private readonly int _selfId;
     private readonly PrimaryContact _contact;
     private readonly Rejoins _rejoins;
+    private readonly LeaderPlacement _placement;
     private FailoverState? _state;
     private long _stateSinceMs;
     private long _nextHandoverMs;
+    private long _nextRescueMs;
     private (SyncQuorum? Quorum, ulong WalEndLsn) _measured;
     private AcceptedLoss? _acceptedLoss;
     private bool _hasYielded;
@@ -36,6 +38,7 @@ public sealed class LeaderState
     public LeaderState(int selfId, PrimaryContact contact, FailoverState? state, long nowMs)
     {
         (_selfId, _contact, _stateSinceMs) = (selfId, contact, nowMs);
+        _placement = new LeaderPlacement(selfId);
         Permits = new Permits(state, nowMs);
         Reports = new MemberReports(contact, nowMs);
         _rejoins = new Rejoins(Reports);
@@ -59,6 +62,7 @@ public sealed class LeaderState
         Follow(cluster.State, nowMs);
         var last = Reports[report.NodeId];
         Reports.Add(report, cluster.State, nowMs);
+        _placement.OnReport(report);
         if (cluster.State is not { } state)
         {
             return new DatabaseAnswer();
@@ -69,7 +73,7 @@ public sealed class LeaderState
         bool mayCommit = permitMs > 0 && MayCommit(state, report);
         if (mayCommit)
         {
-            Permits.Grant(permitMs, nowMs);
+            Permits.Grant(state.Epoch, permitMs, nowMs);
         }
 
         var primary = Reports.Recent(state, state.Primary, nowMs) is
@@ -99,12 +103,23 @@ public sealed class LeaderState
 
     /// <summary>An operator accepts that commits are lost in the present vacancy, or does not any
     /// more.</summary>
-    public void OnForcedFailover(FailoverState state, bool acceptsLoss, long nowMs)
+    public void OnForcedFailover(FailoverState state, bool acceptsLoss, string caller, long nowMs)
     {
         Follow(state, nowMs);
-        _acceptedLoss =
-            acceptsLoss && state.Phase == EpochPhase.Vacant ? new AcceptedLoss(nowMs) : null;
+        _acceptedLoss = acceptsLoss && state.Phase == EpochPhase.Vacant
+            ? new AcceptedLoss(nowMs, caller)
+            : null;
     }
+
+    /// <summary>The database as a whole.</summary>
+    public DatabaseStatus GetStatus(FailoverState state, ClusterView cluster, long nowMs) =>
+        Headline.Of(this, state, Observe(state, cluster, nowMs));
+
+    /// <summary>An order whose proposal has its line in the history.</summary>
+    public LeaderOrder Recorded(LeaderOrder order, ClusterView cluster, long nowMs) =>
+        order.Proposal is null || cluster.DataVersion < DataVersions.WithFailoverSections
+            ? order
+            : order with { Proposal = EventsOf(cluster, nowMs).Record(cluster.State, order) };
 
     /// <summary>What is due now.</summary>
     public LeaderOrder Step(ClusterView cluster, long nowMs)
@@ -114,7 +129,7 @@ public sealed class LeaderState
             ? Next(state, cluster, nowMs)
             : Bootstrap.Next(cluster, Reports, _stateSinceMs, nowMs);
         Waiting = order.Proposal is null ? order.Reason : null;
-        return order;
+        return Recorded(order, cluster, nowMs);
     }
 
     // A worker that has just started may go by an old state, with a quorum that no longer counts.
@@ -122,7 +137,7 @@ public sealed class LeaderState
         report is { Role: ServerRole.Primary, IsEnding: false, IsRestarted: false }
         && MemberReports.IsOurs(state, report)
         && report.InForce is { } inForce && state.Quorums.Contains(inForce.ToQuorum())
-        && (state.Mode != SyncMode.Strict || inForce.Needed >= state.NeededStandbys)
+        && QuorumChoice.IsEnough(state, inForce.ToQuorum())
         && LeaderDecision.MayWrite(state, new ServerObservation
         {
             NodeId = report.NodeId,
@@ -146,9 +161,17 @@ public sealed class LeaderState
             Permits.RenewedMs = Reports.PhaseSinceMs = nowMs;
         }
 
-        _nextHandoverMs = state?.Successor is > 0 ? nowMs + HandoverPauseMs
-            : state?.Primary != _state?.Primary ? 0
-            : _nextHandoverMs;
+        if (_state is not null && state?.Primary != _state.Primary)
+        {
+            _nextHandoverMs = 0;
+            _placement.OnNewPrimary();
+        }
+
+        if (state?.Successor is > 0)
+        {
+            _nextHandoverMs = _nextRescueMs = nowMs + HandoverPauseMs;
+        }
+
         _acceptedLoss = state?.Phase == EpochPhase.Vacant ? _acceptedLoss : null;
         (_state, _stateSinceMs) = (state, nowMs);
     }
@@ -164,11 +187,9 @@ public sealed class LeaderState
                 state, state.Registered(state.Epoch, new TimelineHistory(history)), null);
         }
 
-        if (primary is not null
-            && primary.IsOff != (state.PausedUntilMs == FailoverState.PausedIndefinitely))
+        if (Housekeeping.Next(state, cluster, Reports) is { } kept)
         {
-            long untilMs = primary.IsOff ? FailoverState.PausedIndefinitely : 0;
-            return LeaderOrder.Propose(state, state with { PausedUntilMs = untilMs }, null);
+            return LeaderOrder.Propose(state, kept, null);
         }
 
         // Until then the old primary is no candidate.
@@ -182,18 +203,41 @@ public sealed class LeaderState
         var seen = Observe(state, cluster, nowMs);
         var order = _acceptedLoss?.Next(state, seen, Reports, _stateSinceMs)
             ?? OrderOf(LeaderDecision.Next(state, seen), state, cluster, nowMs);
-        return order.Proposal is { Phase: EpochPhase.Promoting } appointed
-            && LeaderDecision.ResumesAt(appointed, seen) is { } lsn
-            ? order with { Proposal = appointed.Resumed(lsn) }
-            : order;
+        if (order.Proposal is { Phase: EpochPhase.Promoting } appointed
+            && LeaderDecision.ResumesAt(appointed, seen) is { } lsn)
+        {
+            return order with { Proposal = appointed.Resumed(lsn) };
+        }
+
+        // A leader of release 1.1 would know less.
+        if (order != default || cluster.DataVersion < DataVersions.WithFailoverSections)
+        {
+            return order;
+        }
+
+        return state.OpenEvent != 0 && Headline.WhyNoWrites(this, state, seen) is null
+            ? LeaderOrder.Propose(state, EventsOf(cluster, nowMs).Closed(state), null)
+            : new LeaderOrder { NextLeader = _placement.Next(state, seen, _stateSinceMs) };
     }
+
+    private EventLog EventsOf(ClusterView cluster, long nowMs) => cluster.State is { } state
+        ? new EventLog(
+            cluster.UnixMs,
+            Permits.IsGranted(state, nowMs)
+                ? Reports[state.Primary]?.Report.StalledMs ?? 0
+                : nowMs - _contact.LastHeardMs(state, Permits.RenewedMs),
+            _contact.EndOf(state), Reports)
+        : new EventLog(cluster.UnixMs, 0, 0, Reports);
 
     private LeaderOrder OrderOf(
         LeaderAction action, FailoverState state, ClusterView cluster, long nowMs)
     {
         var next = action.Step switch
         {
-            LeaderStep.EndEpoch => state.Ended(state.Epoch),
+            LeaderStep.EndEpoch => state.Ended(state.Epoch) with
+            {
+                Successor = action.Successor == 0 ? state.Successor : action.Successor,
+            },
             LeaderStep.HandOver => state with { Successor = action.Successor },
             LeaderStep.Appoint => state.Appointed(state.Epoch, action.Quorum!) with
             {
@@ -208,7 +252,7 @@ public sealed class LeaderState
             return LeaderOrder.Propose(
                 state, next,
                 action.Step == LeaderStep.HandOver
-                    ? Reports[state.Primary]?.Report.Problem
+                    ? Reports[state.Primary]?.Report.Problem ?? PrimaryReach.NoAnswer
                     : action.Reason);
         }
 
@@ -227,15 +271,26 @@ public sealed class LeaderState
             ? state.FailoverAfterMs - primary.StalledMs
             : null;
 
-    private LeaderObservations Observe(FailoverState state, ClusterView cluster, long nowMs) => new(
-        nowMs, Permits.EndMs, Reports.Observe(state, cluster.Members), ObservePrimary(state, nowMs),
-        _stateSinceMs + ReportWaitMs, state.PausedUntilMs > cluster.UnixMs,
-        _stateSinceMs + ReportWaitAfterRestartMs);
+    internal LeaderObservations Observe(FailoverState state, ClusterView cluster, long nowMs)
+    {
+        var members = Reports.Observe(state, cluster.Members, nowMs);
+        var primary = ObservePrimary(state, cluster, nowMs) with
+        {
+            // Standbys that have just lost their primary are not cut off from the next one.
+            Rescuer = nowMs >= _nextRescueMs && nowMs - Reports.PhaseSinceMs > state.FailoverAfterMs
+                && Permits.IsGranted(state, nowMs)
+                ? PrimaryReach.Rescuer(state, Reports, members, nowMs)
+                : 0,
+        };
+        return new LeaderObservations(
+            nowMs, Permits.EndMs, members, primary, _stateSinceMs + ReportWaitMs,
+            state.PausedUntilMs > cluster.UnixMs, _stateSinceMs + ReportWaitAfterRestartMs);
+    }
 
     // A primary that was not heard yet may have a permit of another leader. The end of its WAL is
     // that of the first report with the present quorum: under load the standbys never have all at
     // once. Before that report the quorum does not count as in force.
-    private PrimaryObservation ObservePrimary(FailoverState state, long nowMs)
+    private PrimaryObservation ObservePrimary(FailoverState state, ClusterView cluster, long nowMs)
     {
         var report = Reports[state.Primary]?.Report;
         var present = state.Quorums[^1];
@@ -251,7 +306,8 @@ public sealed class LeaderState
             Permits.RenewedMs, ReferenceEquals(_measured.Quorum, present) ? inForce : null,
             isDrained ? report!.EndLsn : _measured.WalEndLsn, report?.IsEnding ?? false, isDrained,
             IsStalled: report?.StalledMs > state.FailoverAfterMs,
-            HasProblem: report?.Problem is not null && nowMs >= _nextHandoverMs,
+            HasProblem: nowMs >= _nextHandoverMs && (report?.Problem is not null
+                || PrimaryReach.IsUnanswering(state, Reports, cluster.Members, nowMs)),
             IsRestarted: isCurrent && report is { IsOff: false }
                 and ({ IsRestarted: true, Priority: > 0 }
                     or { IsRestored: true, Role: ServerRole.Standby }));

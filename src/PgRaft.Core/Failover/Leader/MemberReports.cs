@@ -8,6 +8,8 @@ internal readonly record struct HeardReport(DatabaseReport Report, long HeardMs)
 internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
 {
     private readonly Dictionary<int, HeardReport> _heard = [];
+
+    // When each standby last had what the primary had at its report before, or more than itself.
     private readonly Dictionary<int, long> _followedMs = [];
 
     /// <summary>When the epoch came into its present phase.</summary>
@@ -47,6 +49,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             && report.NodeId == state?.Primary && IsOurs(state, report))
         {
             contact.OnWalEnd(state, report.EndLsn);
+            NoteProgress(state, last?.Epoch == report.Epoch ? last : null, report, nowMs);
         }
     }
 
@@ -56,23 +59,62 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             ? heard.Report
             : null;
 
-    /// <summary>When a member was last seen to follow the primary; before, it had no chance.
-    /// </summary>
+    /// <summary>When a member last kept up with the primary; before, it had no chance.</summary>
     public long FollowedMs(int nodeId) =>
         Math.Max(Math.Max(PhaseSinceMs, termSinceMs), _followedMs.GetValueOrDefault(nodeId));
 
-    public MemberObservation[] Observe(FailoverState state, IReadOnlyList<int> members)
+    /// <summary>Whether the primary has lately said that a standby is connected and keeps up.
+    /// </summary>
+    public bool GetsWal(FailoverState state, int nodeId, long nowMs) =>
+        Following(state, Recent(state, state.Primary, nowMs), nodeId) is not null
+        && this[state.Primary]?.HeardMs - _followedMs.GetValueOrDefault(nodeId, long.MinValue / 2)
+            < state.FailoverAfterMs;
+
+    /// <summary>Why nobody who has tried could follow a server; null = somebody could, or nobody
+    /// has tried.</summary>
+    public string? WhyUnreachable(FailoverState state, int nodeId, long nowMs)
+    {
+        string? reason = null;
+        foreach (int id in _heard.Keys)
+        {
+            var check = CheckOf(state, id, nodeId, nowMs);
+            if (check?.Reach < Reach.Refused)
+            {
+                return null;
+            }
+
+            reason ??= check?.HasFailed == true ? check.Finding : null;
+        }
+
+        return reason;
+    }
+
+    /// <summary>What a member that is up has found out about another's server.</summary>
+    public UpstreamCheck? CheckOf(FailoverState state, int byId, int ofId, long nowMs)
+    {
+        foreach (var check in Recent(state, byId, nowMs)?.Checks ?? [])
+        {
+            if (check.NodeId == ofId)
+            {
+                return check;
+            }
+        }
+
+        return null;
+    }
+
+    public MemberObservation[] Observe(FailoverState state, IReadOnlyList<int> members, long nowMs)
     {
         var all = new MemberObservation[members.Count];
         for (int i = 0; i < all.Length; i++)
         {
-            all[i] = Observe(state, members[i]);
+            all[i] = Observe(state, members[i], nowMs);
         }
 
         return all;
     }
 
-    public MemberObservation Observe(FailoverState state, int nodeId)
+    private MemberObservation Observe(FailoverState state, int nodeId, long nowMs)
     {
         bool isSynchronous = state.Quorums[^1].Standbys.Contains(nodeId);
         var primary = this[state.Primary];
@@ -84,24 +126,20 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         bool mayConnect = isSynchronous && asOfMs - FollowedMs(nodeId) < state.FailoverAfterMs;
         if (this[nodeId] is not (var report, var heardMs))
         {
-            // This leader may not have been told yet.
             return new MemberObservation
             {
                 NodeId = nodeId,
                 HeardMs = termSinceMs,
+                IsUnknown = true,
                 FollowsEpoch = mayConnect ? state.Epoch : 0,
             };
         }
 
         bool isOurs = IsOurs(state, report);
         var following = isOurs ? Following(state, primary?.Report, nodeId) : null;
-        if (following is not null)
-        {
-            _followedMs[nodeId] = asOfMs;
-        }
 
         // One that is far behind would only be waited for.
-        bool follows = following is not null && (following.IsCaughtUp || isSynchronous);
+        bool follows = following is { IsCaughtUp: true } && GetsWal(state, nodeId, asOfMs);
         return new MemberObservation
         {
             NodeId = nodeId,
@@ -122,9 +160,28 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             IsRestarted = report.IsRestarted,
             HasForeignWal = report.HasForeignWal,
             IsDelayed = report.IsDelayed,
+            Unfit = report.Unfit ?? WhyUnreachable(state, nodeId, nowMs),
+            BacklogBytes = report.Role == ServerRole.Standby
+                ? Math.Max(0, (long)(report.EndLsn - report.ReplayedLsn))
+                : 0,
             IsLeftAlone = !isOurs || report.IsOff,
             HasWithdrawn = report.Epoch == state.Epoch && report.ReportedEpoch != state.Epoch,
         };
+    }
+
+    // A connection whose packets are lost, or whose sender hangs, stays for a minute.
+    private void NoteProgress(
+        FailoverState state, DatabaseReport? last, DatabaseReport primary, long nowMs)
+    {
+        foreach (var standby in primary.Epoch == state.Epoch ? primary.Standbys ?? [] : [])
+        {
+            if (standby.FlushedLsn >= (last ?? primary).EndLsn
+                || (last is null && state.Quorums[^1].Standbys.Contains(standby.NodeId))
+                || standby.FlushedLsn > Following(state, last, standby.NodeId)?.FlushedLsn)
+            {
+                _followedMs[standby.NodeId] = nowMs;
+            }
+        }
     }
 
     private static FollowingServer? Following(

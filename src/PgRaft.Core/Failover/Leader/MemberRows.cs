@@ -7,12 +7,10 @@ namespace PgRaft.Core.Failover;
 /// <summary>Puts what the leader has heard into words.</summary>
 public static class MemberRows
 {
-    private const int StalledMs = 1000;
-    private const string NoWal =
-        "it receives no WAL from the primary; see its log for the reason: usually the role in "
-        + "pgraft.replication_conninfo lacks REPLICATION, or the primary's pg_hba.conf lacks an "
-        + "entry";
+    internal const int StalledMs = 1000;
 
+    private const string Silent = "it has not reported recently";
+    private const string Off = "\"pgraft.manage_replication\" is off on it";
     private const string Restored =
         "it was restored from a backup, and may lack acknowledged commits until it has caught up";
 
@@ -23,18 +21,20 @@ public static class MemberRows
         string? waiting = nodeId == state.Primary ? leader.Waiting : null;
         if (reports.Recent(state, nodeId, nowMs) is not { } report)
         {
-            const string Silent = "it has not reported recently";
             return new DatabaseRow(
                 nodeId, "unknown", null, null, null, null, null,
-                waiting is null ? Silent : $"{Silent}; {waiting}");
+                reports[nodeId]?.Report.IsOff == true ? Off
+                    : waiting is null ? Silent
+                    : $"{Silent}; {waiting}");
         }
 
-        ulong end = reports[state.Primary]?.Report.EndLsn ?? 0;
+        ulong end = reports.Recent(state, state.Primary, nowMs)?.EndLsn ?? 0;
         bool isStandby = report.Role == ServerRole.Standby;
         bool isPrimary = report is { Role: ServerRole.Primary, IsRestarted: false }
             && nodeId == state.Primary && state.Phase == EpochPhase.Running
             && MemberReports.IsOurs(state, report);
         var quorum = state.Quorums[^1];
+        bool getsWal = isStandby && reports.GetsWal(state, nodeId, nowMs);
         return new DatabaseRow(
             nodeId,
             isPrimary ? "primary"
@@ -42,30 +42,45 @@ public static class MemberRows
                 : report.Role.ToString().ToLowerInvariant(),
             report.Timeline.Number == 0 ? null : report.Timeline.Number,
             isStandby && end != 0 ? Math.Max(0, (long)(end - report.ReplayedLsn)) : null,
-            isStandby ? report.LagMs / 1000.0 : null,
+            getsWal ? report.LagMs / 1000.0 : null,
             !isStandby ? null
                 : quorum.Needed > 0 && quorum.Standbys.Contains(nodeId) ? "sync"
                 : "async",
             $"{report.Host}:{report.Port.ToString(CultureInfo.InvariantCulture)}",
-            NoteOf(reports, state, report) ?? waiting);
+            state.Successor == nodeId && report.Note is null
+                ? "takes over"
+                : TroubleOf(reports, state, nodeId, nowMs) ?? waiting);
     }
 
-    private static string? NoteOf(
-        MemberReports reports, FailoverState state, DatabaseReport report) =>
-        report.Note ?? (state.Successor == report.NodeId ? "takes over"
-            : report.IsRestored && report.NodeId == state.Primary ? Restored
-            : report.Waiting is { } waiting ? waiting
-            : report.IsDelayed ? "its replay is delayed or paused"
-            : report.Role == ServerRole.Standby && IsWithoutWal(reports, state, report.NodeId)
-                ? NoWal
-            : report.IsRestored ? Restored
-            : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
-            : report.StalledMs > StalledMs ? "its disk is stalled"
-            : report.Problem);
+    /// <summary>What is wrong with a member's server; null = nothing.</summary>
+    internal static string? TroubleOf(
+        MemberReports reports, FailoverState state, int nodeId, long nowMs) =>
+        reports[nodeId]?.Report.IsOff == true ? Off
+        : reports.Recent(state, nodeId, nowMs) is not { } report ? Silent
+        : report.Note ?? (report.IsRestored && nodeId == state.Primary ? Restored
+            : report.Waiting ?? report.Unfit
+            ?? (report.IsDelayed ? "its replay is delayed or paused"
+                : report.Role == ServerRole.Standby && IsWithoutWal(reports, state, nodeId)
+                    ? WhyNoWal(reports, state, report)
+                : report.IsRestored ? Restored
+                : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
+                : report.StalledMs > StalledMs ? "its disk is stalled"
+                : report.Problem ?? reports.WhyUnreachable(state, nodeId, nowMs)
+                    ?? report.Checks?.FirstOrDefault(c => c is { Times: > 1, Finding: not null })
+                        ?.Finding));
 
-    // The primary is there, and has not sent it anything for a while.
+    // The primary is there, and it has confirmed nothing for a while.
     private static bool IsWithoutWal(MemberReports reports, FailoverState state, int nodeId) =>
         state.Phase == EpochPhase.Running && reports[state.Primary] is { } primary
-        && primary.Report.Standbys?.Any(s => s.NodeId == nodeId) != true
         && primary.HeardMs - reports.FollowedMs(nodeId) > state.FailoverAfterMs;
+
+    private static string WhyNoWal(
+        MemberReports reports, FailoverState state, DatabaseReport report) =>
+        reports[state.Primary]?.Report.Standbys?.Any(s => s.NodeId == report.NodeId) == true
+            ? "it is connected to the primary and confirms no WAL: the network, its disk, its WAL "
+                + "receiver or the primary's WAL sender hangs"
+            : "it receives no WAL from the primary; "
+                + (report.Checks?.FirstOrDefault(
+                    c => c.NodeId == state.Primary && c.Reach >= Reach.Refused)?.Finding
+                    ?? "see its log for the reason");
 }

@@ -13,16 +13,29 @@ public readonly struct OperatorOrders(
     public bool IsModeInForce => state.Mode != SyncMode.Strict || nowMs >= leader.Permits.EndMs
         || (leader.Reports[state.Primary]?.Report is { } primary
             && primary.Revision >= state.Revision
-            && primary.InForce?.Needed == state.NeededStandbys);
+            && primary.InForce is { } inForce && QuorumChoice.IsEnough(state, inForce.ToQuorum()));
 
     /// <summary>Makes another server the primary, without losing a commit.</summary>
     /// <param name="targetId">A standby; 0 = the best one.</param>
     /// <returns>No proposal if that server is the primary.</returns>
     public LeaderOrder SwitchOver(int targetId)
     {
+        if (state.Phase != EpochPhase.Running || state.Successor != 0)
+        {
+            throw new PgraftException(
+                StatusCode.WrongState, "a change of the primary is already in progress");
+        }
+
         if (targetId == state.Primary)
         {
             return default;
+        }
+
+        if (!leader.Permits.IsGranted(state, nowMs))
+        {
+            throw new PgraftException(
+                StatusCode.WrongState, $"the primary, node {state.Primary}, cannot hand over",
+                "It is down, cut off or has restarted.", "pgraft_failover() replaces it.");
         }
 
         int successor = Successors()
@@ -32,8 +45,11 @@ public readonly struct OperatorOrders(
                 targetId == 0
                     ? "no standby can take over now"
                     : $"node {targetId} cannot take over now",
-                "It must follow the primary, have all of its WAL, and have a "
-                    + "\"pgraft.failover_priority\" above 0.",
+                members.Contains(targetId)
+                    && MemberRows.TroubleOf(leader.Reports, state, targetId, nowMs) is { } trouble
+                    ? $"Node {targetId}: {trouble}."
+                    : "It must follow the primary, have all of its WAL, and have a "
+                        + "\"pgraft.failover_priority\" above 0.",
                 "pgraft.cluster shows what each member does.");
         return LeaderOrder.Propose(state, state with { Successor = successor }, Requested);
     }
@@ -44,7 +60,7 @@ public readonly struct OperatorOrders(
     public LeaderOrder FailOver(bool acceptsLoss)
     {
         int primary = state.Primary;
-        var others = leader.Reports.Observe(state, members).Where(m => m.NodeId != primary)
+        var others = leader.Reports.Observe(state, members, nowMs).Where(m => m.NodeId != primary)
             .ToArray();
         var heard = others.Where(IsRecent).ToArray();
         if (heard.Length == 0)
@@ -58,7 +74,7 @@ public readonly struct OperatorOrders(
             CheckNothingIsLost(state, heard);
         }
 
-        int successor = others.Where(m => m.Priority > 0).OrderBy(m => m.IsDelayed)
+        int successor = heard.Where(m => m.Priority > 0).OrderBy(m => !m.IsReady)
             .ThenByDescending(m => m.FlushedLsn).Select(m => m.NodeId).FirstOrDefault();
         return state.Phase == EpochPhase.Vacant
             ? default
@@ -66,14 +82,23 @@ public readonly struct OperatorOrders(
                 state, state.Ended(state.Epoch) with { Successor = successor }, Requested);
     }
 
-    /// <summary>Changes what commits wait for, and when a silent primary is replaced.</summary>
+    /// <summary>Keeps a silent primary until a Unix time in milliseconds; 0 = no longer.</summary>
+    public LeaderOrder Pause(long untilMs) =>
+        LeaderOrder.Propose(state, state with { PausedUntilMs = untilMs }, null);
+
+    /// <summary>Changes what commits wait for, and when a silent primary is replaced. With 0
+    /// standbys their number follows the members.</summary>
     public LeaderOrder Configure(
         SyncMode? mode, int? needed, int? failoverAfterMs, long? maxLagBytes)
     {
         var next = state with
         {
             Mode = mode ?? state.Mode,
-            NeededStandbys = needed ?? state.NeededStandbys,
+            NeededStandbys = needed == 0
+                ? FailoverState.StandbysFor(members.Count)
+                : needed ?? state.NeededStandbys,
+            AreStandbysAutomatic = needed is null ? state.AreStandbysAutomatic : needed == 0,
+            IsFailoverAfterChosen = state.IsFailoverAfterChosen || failoverAfterMs is not null,
             FailoverAfterMs = failoverAfterMs ?? state.FailoverAfterMs,
             MaxLagBytes = maxLagBytes ?? state.MaxLagBytes,
         };
@@ -94,10 +119,12 @@ public readonly struct OperatorOrders(
     /// <summary>Refuses to remove a primary that a standby could replace in order.</summary>
     public void CheckIsRemovable(int nodeId)
     {
+        long epoch = state.Epoch;
         if (state.Phase == EpochPhase.Running && state.Primary == nodeId
             && leader.Reports.Recent(state, nodeId, nowMs) is
             { Role: ServerRole.Primary, IsOff: false }
-            && Successors().Any())
+            && leader.Reports.Observe(state, members, nowMs).Any(
+                m => m.NodeId != nodeId && m.Priority > 0 && m.FollowsEpoch == epoch))
         {
             throw new PgraftException(
                 StatusCode.WrongState,
@@ -136,5 +163,5 @@ public readonly struct OperatorOrders(
         leader.Reports.Recent(state, member.NodeId, nowMs) is not null;
 
     private IEnumerable<MemberObservation> Successors() =>
-        LeaderDecision.Successors(state, leader.Reports.Observe(state, members));
+        LeaderDecision.Successors(state, leader.Reports.Observe(state, members, nowMs));
 }

@@ -11,6 +11,8 @@ public sealed class Permits
     /// <summary>No permit lasts longer.</summary>
     public const int LongestMs = 2000;
 
+    private (long Epoch, long EndMs) _granted;
+
     internal Permits(FailoverState? state, long nowMs) =>
         EndMs = nowMs + (state is null ? 0 : LengthMs(state));
 
@@ -28,8 +30,13 @@ public sealed class Permits
     public static int LengthMs(FailoverState state) =>
         Math.Min(LongestMs, state.FailoverAfterMs * 3 / 4);
 
-    internal void Grant(int lengthMs, long nowMs)
+    // Whether this leader has given the primary one that is still valid.
+    internal bool IsGranted(FailoverState state, long nowMs) =>
+        _granted.Epoch == state.Epoch && nowMs < _granted.EndMs;
+
+    internal void Grant(long epoch, int lengthMs, long nowMs)
     {
+        _granted = (epoch, nowMs + lengthMs);
         RenewedMs = nowMs;
         EndMs = Math.Max(EndMs, nowMs + lengthMs);
     }

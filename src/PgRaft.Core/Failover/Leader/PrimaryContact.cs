@@ -10,25 +10,37 @@ public sealed class PrimaryContact
     private ulong _walEndLsn;
     private int _answeredBy;
     private long _answeredMs;
+    private bool _hasReported;
 
     /// <summary>Another node has answered this node's report.</summary>
     public void OnAnswer(DatabaseAnswer answer, int leaderId, FailoverState? state, long nowMs)
     {
         (_answeredBy, _answeredMs) = (leaderId, nowMs);
         OnWalEnd(state, answer.PrimaryEndLsn);
+        _hasReported = false;
     }
 
     internal void OnWalEnd(FailoverState? state, ulong lsn)
     {
+        _hasReported = true;
         if (lsn != 0 && state is { Phase: EpochPhase.Running })
         {
             (_timeline, _walEndLsn) = (state.History.Newest, lsn);
         }
     }
 
+    // The end of the primary's WAL, as far as is known; 0 = not at all.
+    internal ulong EndOf(FailoverState state) => _timeline == state.History.Newest ? _walEndLsn : 0;
+
     // How much of the primary's WAL a server lacks, as far as is known.
     internal long LagOf(FailoverState state, ulong endLsn) =>
         _timeline == state.History.Newest ? Math.Max(0, (long)(_walEndLsn - endLsn)) : 0;
+
+    // Its last permit in this term; or its last answer, if it was the leader and has had none.
+    internal long LastHeardMs(FailoverState state, long renewedMs) =>
+        _answeredBy == state.Primary && !_hasReported
+            ? Math.Min(_answeredMs, renewedMs)
+            : renewedMs;
 
     // For a leader that has just been elected. If the last one was the primary itself, that has
     // been silent since its last answer. It still gets a moment to ask: its successor has to wait

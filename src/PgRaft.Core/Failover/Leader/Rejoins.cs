@@ -31,10 +31,10 @@ internal sealed class Rejoins(MemberReports reports)
     // it for a primary. But a quorum that cannot change needs it back first.
     private bool IsAwaited(FailoverState state, IReadOnlyList<int> members, int nodeId, long nowMs)
     {
-        int followers = reports.Observe(state, members).Count(m => m.NodeId != nodeId
+        var followers = reports.Observe(state, members, nowMs).Where(m => m.NodeId != nodeId
             && m.FollowsEpoch == state.Epoch && reports.Recent(state, m.NodeId, nowMs) is not null);
         return state.Quorums.Any(q => q.Primary == nodeId || q.Standbys.Contains(nodeId))
             && state.Quorums.Count < FailoverState.MostQuorums
-            && (state.Mode != SyncMode.Strict || followers >= state.NeededStandbys);
+            && QuorumChoice.Of(state, state.Primary, followers) is not null;
     }
 }

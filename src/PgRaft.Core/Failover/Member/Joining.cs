@@ -51,6 +51,12 @@ internal sealed class Joining(Roles roles, Draining draining)
             return new Move(MemberPhase.Joining, Reason: "it waits for the primary");
         }
 
+        // No role would come into force. Its note says so.
+        if (!turn.IsPrimary && server.HasSettingsError)
+        {
+            return new Move(MemberPhase.Joining);
+        }
+
         // How much WAL a standby has is known once it gets no more, from whomever.
         if (!turn.IsPrimary
             && (server.EndLsn == 0 || server.IsReceiving || server.RoleUpstream != 0))

@@ -7,7 +7,9 @@ namespace PgRaft.Core.Failover;
 /// <param name="Host">Where standbys reach its server.</param>
 /// <param name="Port">See <paramref name="Host"/>.</param>
 /// <param name="ConnInfo">pgraft.replication_conninfo.</param>
-public readonly record struct MemberSettings(int Priority, string Host, int Port, string ConnInfo);
+/// <param name="Zone">pgraft.zone; null = none.</param>
+public readonly record struct MemberSettings(
+    int Priority, string Host, int Port, string ConnInfo, string? Zone = null);
 
 /// <summary>All that a member decides by.</summary>
 /// <param name="State">As far as it has applied the log; null = management has not begun.</param>
@@ -15,9 +17,10 @@ public readonly record struct MemberSettings(int Priority, string Host, int Port
 /// <param name="Record">What is on its disk; null = it has had no part yet.</param>
 /// <param name="Members">Node ids.</param>
 /// <param name="Settings">Its own.</param>
+/// <param name="Checks">What it has found when it last connected to the others.</param>
 public readonly record struct MemberInput(
     FailoverState? State, ServerState Server, MemberRecord? Record, IReadOnlyList<int> Members,
-    MemberSettings Settings);
+    MemberSettings Settings, UpstreamCheck[]? Checks = null);
 
 /// <summary>What a server's replication settings are to say.</summary>
 /// <param name="Epoch">Of the role.</param>

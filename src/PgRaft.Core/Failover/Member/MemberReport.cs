@@ -42,6 +42,8 @@ public static class MemberReport
             IsRestarted = record?.RestartedLsn is > 0,
             IsDelayed = server.IsDelayed,
             Problem = server.Problem,
+            Zone = input.Settings.Zone,
+            Checks = input.Checks,
 
             // Restored settings may name the primary of an epoch that the member has left.
             Token = server.RoleUpstream != 0 && server.RoleEpoch < record?.Epoch

@@ -26,12 +26,20 @@ public sealed class MemberState
     // What others wait for is done by then, or waits for something itself.
     private const int BusyLimitMs = 30_000;
 
+    // A permit outlasts three turns without an answer.
+    private const int TurnsPerFailover = 6;
+
+    // The leader learns at once that a new primary has its standbys.
+    private const int ConnectMs = 1000;
+
     // A shorter wait is the usual course of things.
     private const int TellAfterMs = 2000;
 
     private readonly int _selfId;
     private readonly Roles _roles = new();
     private readonly Draining _draining = new();
+    private readonly Fitness _fitness = new();
+    private readonly RecordChanges _changes;
     private readonly Joining _joining;
     private FailoverState? _state;
     private long _stateSinceMs;
@@ -39,7 +47,6 @@ public sealed class MemberState
     private long _reasonSinceMs;
     private SyncQuorum? _inForce;
     private long _nextPromoteMs;
-    private ulong _catchUpLsn;
     private bool _hasOrderedRestart;
     private string? _failure;
     private (long AtMs, long Epoch, long ReportedEpoch, bool MayCommit, bool IsHeld) _asked;
@@ -50,6 +57,7 @@ public sealed class MemberState
     public MemberState(int selfId)
     {
         _selfId = selfId;
+        _changes = new RecordChanges(selfId);
         _joining = new Joining(_roles, _draining);
     }
 
@@ -136,7 +144,8 @@ public sealed class MemberState
     {
         var (state, server, record) = (input.State, input.Server, input.Record);
         string? unmanaged = state is null ? null : UnmanagedReason(state, server, record);
-        if (record is not null && AfterStart(record, server, unmanaged is null) is { } started)
+        if (record is not null
+            && RecordChanges.AfterStart(record, server, unmanaged is null) is { } started)
         {
             return new Move(MemberPhase.Starting, new MemberOrder.Save(started));
         }
@@ -176,7 +185,7 @@ public sealed class MemberState
         var turn = new Turn(
             state, server, record, MemberReport.HistoryOf(_selfId, server, record), Answer,
             input.Settings.ConnInfo, nowMs);
-        return Remember(turn) is { } order
+        return _changes.Next(turn) is { } order
             ? _move with { Order = order }
             : Decide(turn, input) with { HasForeignWal = turn.HasForeignWal };
     }
@@ -192,23 +201,6 @@ public sealed class MemberState
         : record is null && server.Role == ServerRole.Primary && state.Primary != _selfId
             ? "it is an independent primary, and was never a standby of this cluster"
         : null;
-
-    // The permit has no epoch until this member has acted in one since the server's start. Null if
-    // the record knows of that start.
-    private static MemberRecord? AfterStart(MemberRecord record, ServerState server, bool isOurs)
-    {
-        if (server.Permit.Epoch != 0 || server.Permit.IsOpen)
-        {
-            return null;
-        }
-
-        ulong lsn = server.Role != ServerRole.Primary || !isOurs ? record.RestartedLsn
-            : record.RestartedLsn == 0 ? server.StartedLsn
-            : Math.Min(record.RestartedLsn, server.StartedLsn);
-        return record.ReportedEpoch == 0 && record.RestartedLsn == lsn
-            ? null
-            : record with { ReportedEpoch = 0, ReportedLsn = 0, RestartedLsn = lsn };
-    }
 
     // Only the cluster's primary commits. If that has long been without a permit, another server
     // may be the primary by now, and its clients are sent there.
@@ -228,7 +220,7 @@ public sealed class MemberState
             return new MemberOrder.SetPermit(permit with { EndMs = nowMs });
         }
 
-        if (!permit.IsClosed && nowMs > permit.EndMs + state.FailoverAfterMs)
+        if (!permit.IsClosed && nowMs > permit.EndMs + state.WithoutLeaderMs)
         {
             return new MemberOrder.SetPermit(new Permit(permit.Epoch), IsFencing: true);
         }
@@ -243,52 +235,6 @@ public sealed class MemberState
     // primary has something left to do: the others wait for its report.
     private bool IsOnlyEnding(FailoverState? state, ServerState server) =>
         server.IsEnding && state?.Primary != _selfId;
-
-    // What the member has learnt of its server's data.
-    private MemberOrder? Remember(in Turn turn)
-    {
-        var (state, record) = (turn.State, turn.Record);
-
-        // One that was promoted by hand has its own timeline, whatever its number. Those before it
-        // are the ones that it has followed, and may have commits that it has confirmed.
-        if (turn.IsPrimary && state.Primary != _selfId && record.Following.Count > 0)
-        {
-            var before = turn.Server.Timelines.SkipLast(1);
-            var followed = record.Following.Where(t => before.Contains(t with { Origin = 0 }));
-            return new MemberOrder.Save(
-                record with { History = [.. record.History.Union(followed)], Following = [] });
-        }
-
-        // Restored data may begin one just where the member remembers another.
-        if (turn.IsPrimary && turn.Server.IsRestored && record.ReportedEpoch == 0
-            && turn.History.Newest is { StartLsn: > 0 } newest && record.History.Contains(newest))
-        {
-            Timeline[] older = [.. record.History.Where(t => t != newest)];
-            return new MemberOrder.Save(record with { History = older, Following = [] });
-        }
-
-        // Whoever has had WAL of the registered timeline from its primary has that timeline.
-        if (turn.IsStreaming && !record.History.SequenceEqual(state.History.Timelines))
-        {
-            return new MemberOrder.Save(record with { History = state.History.Timelines });
-        }
-
-        return turn.Server.IsRestored && HasCaughtUp(turn) ? new MemberOrder.ForgetRestore() : null;
-    }
-
-    // The goal stays where it was first: under load a standby never has all at once.
-    private bool HasCaughtUp(in Turn turn)
-    {
-        var state = turn.State;
-        bool isRegistered = state.Phase == EpochPhase.Running && turn.Record.Epoch == state.Epoch
-            && turn.History.Newest == state.History.Newest;
-        _catchUpLsn = !isRegistered || !turn.IsStreaming ? 0
-            : _catchUpLsn == 0 ? Answer.CatchUpLsn
-            : _catchUpLsn;
-        return (_catchUpLsn != 0 && turn.Server.EndLsn >= _catchUpLsn)
-            || (isRegistered && turn.IsPrimary && state.Primary == _selfId
-                && turn.Record.RestartedLsn == 0);
-    }
 
     private Move Decide(in Turn turn, in MemberInput input)
     {
@@ -326,7 +272,8 @@ public sealed class MemberState
             MemberStep.Promote or MemberStep.Register when record.ReportedEpoch != state.Epoch =>
                 new Move(MemberPhase.Restarted, IsBusy: true),
             MemberStep.Promote => Promote(turn, input.Members),
-            MemberStep.Register => new Move(MemberPhase.Promoting, Register(turn), IsBusy: true),
+            MemberStep.Register =>
+                new Move(MemberPhase.Promoting, RecordChanges.Register(turn), IsBusy: true),
             MemberStep.ApplyQuorum =>
                 new Move(MemberPhase.Primary, ApplyQuorum(turn, input.Members)),
             MemberStep.Wait => isJoining ? KeepFollowing(turn) : Wait(turn),
@@ -345,15 +292,17 @@ public sealed class MemberState
                         : MemberPhase.Joining)
             : !turn.IsPrimary || turn.Record.RestartedLsn != 0 ? new Move(MemberPhase.Restarted)
             : state.Successor != 0 ? new Move(MemberPhase.Draining, IsBusy: true)
-            : new Move(MemberPhase.Primary);
+            : new Move(
+                MemberPhase.Primary,
+                IsBusy: state.OpenEvent != 0 && turn.NowMs - _stateSinceMs < ConnectMs);
     }
 
-    // The primary's address or this member's settings may have changed, or another release has
-    // written the role.
+    // The primary's address or this member's settings may have changed, or another release or
+    // ALTER SYSTEM has written the role.
     private Move KeepFollowing(in Turn turn) => new(
         MemberPhase.Following,
         Answer.PrimaryHost is { } host && Joining.Follower(turn, host) is var role
-            && !_roles.IsLast(role)
+            && !(_roles.IsLast(role) && turn.Server.IsReceiving)
             ? _roles.Set(role, turn.NowMs)
             : null);
 
@@ -410,26 +359,6 @@ public sealed class MemberState
             MemberPhase.Promoting, order, "it replays its WAL, to be promoted", IsBusy: true);
     }
 
-    // A timeline that it has begun itself comes from this epoch.
-    private static MemberOrder.Save? Register(in Turn turn)
-    {
-        var (record, history) = (turn.Record, turn.History);
-        bool isNew = !record.History.Contains(history.Newest);
-        bool isReady = !isNew && record.RestartedLsn == 0 && record.IsCompared(turn.State);
-        return isReady ? null : new(record with
-        {
-            RestartedLsn = 0,
-            ComparedEpoch = turn.State.Epoch,
-            History = isNew
-                ?
-                [
-                    .. history.Timelines.SkipLast(1),
-                    history.Newest with { Origin = turn.State.Epoch },
-                ]
-                : record.History,
-        });
-    }
-
     private MemberOrder? ApplyQuorum(in Turn turn, IReadOnlyList<int> members)
     {
         var state = turn.State;
@@ -457,7 +386,8 @@ public sealed class MemberState
         var plain = MemberReport.Of(_selfId, input);
         bool isRestartedPrimary = plain.IsRestarted && state?.Primary == _selfId;
         bool isCandidate = _move.Note is null && !isHeld
-            && server is { Role: not ServerRole.Starting, IsEnding: false, IsIncomplete: false };
+            && server is { Role: not ServerRole.Starting, IsEnding: false, IsIncomplete: false }
+            && !server.HasLowLimits;
         bool isDrained = isHeld && _draining.DrainedLsn != 0;
         var report = plain with
         {
@@ -481,6 +411,7 @@ public sealed class MemberState
             WantsToRejoin = _move.WantsToRejoin && !server.IsEnding,
             HasForeignWal = _move.HasForeignWal,
             Note = _move.Note,
+            Unfit = _fitness.Judge(server, _roles.Last, nowMs),
             Waiting = nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null,
         };
         _asked = (
@@ -488,7 +419,7 @@ public sealed class MemberState
             isHeld);
         PauseMs = server.IsEnding || (_move.IsBusy && nowMs - _stateSinceMs < BusyLimitMs)
             ? BusyPauseMs
-            : UsualPauseMs;
+            : Math.Min(UsualPauseMs, state?.FailoverAfterMs / TurnsPerFailover ?? UsualPauseMs);
         (_failure, _hasOrderedRestart) = (null, false);
         _draining.EndTurn();
         return new MemberOrder.Ask(report);

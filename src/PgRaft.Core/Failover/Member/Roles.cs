@@ -11,6 +11,8 @@ internal sealed class Roles
     private RoleSettings? _last;
     private long _orderedMs;
 
+    public RoleSettings? Last => _last;
+
     public bool IsLast(RoleSettings role) => _last is not null
         && role with { Members = _last.Members } == _last
         && role.Members.SequenceEqual(_last.Members);

@@ -126,6 +126,16 @@ public sealed record ServerState
     /// <summary>WAL files that wait for its archiver.</summary>
     public int Unarchived { get; init; }
 
+    /// <summary>The last reload had no effect, because a configuration file has an error.</summary>
+    public bool HasSettingsError { get; init; }
+
+    /// <summary>Replay has stopped at a primary's limits that are above its own. Promoted, it would
+    /// shut down.</summary>
+    public bool HasLowLimits { get; init; }
+
+    /// <summary>PostgreSQL's server_version_num.</summary>
+    public int Version { get; init; }
+
     /// <summary>What its sessions go by. This and the rest do not come from the shim.</summary>
     public Permit Permit { get; init; }
 

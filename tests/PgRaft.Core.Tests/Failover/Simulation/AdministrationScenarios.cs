@@ -68,7 +68,9 @@ public sealed class AdministrationScenarios
         Assert.Equal(MemberPhase.Following, cluster[3].Member!.Phase);
         Assert.Equal("its replay is delayed or paused", cluster.Row(3).Note);
 
-        cluster[3].Server.IsDelayed = cluster[3].Server.IsDeaf = false;
+        cluster[3].Server.IsDelayed = false;
+        cluster.Until("it is copied", () => cluster[3].Server.IsRejoining);
+        cluster[3].Server.IsDeaf = false;
         cluster.Settle();
 
         Assert.Equal(JoinKind.Clone, cluster[3].Server.Replaced);

@@ -33,6 +33,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     private ulong _token;
     private int _sessions;
     private int _life;
+    private bool _hasSettingsError;
 
     public FakeWal Wal { get; private set; } = FakeWal.First;
 
@@ -61,6 +62,21 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     /// <summary>It gets no WAL, whomever it follows.</summary>
     public bool IsDeaf { get; set; }
+
+    /// <summary>Its standbys stay connected, and get no WAL.</summary>
+    public bool HasHangingSenders { get; set; }
+
+    /// <summary>It takes no new connections.</summary>
+    public bool IsClosed { get; set; }
+
+    /// <summary>Where its replay is stuck; it takes no role with an upstream meanwhile.</summary>
+    public ulong? StuckAtLsn { get; set; }
+
+    /// <summary>The same for roles, and it says so from its next reload on.</summary>
+    public bool HasTypo { get; set; }
+
+    /// <summary>How much of its WAL a standby has not replayed.</summary>
+    public ulong BacklogBytes { get; set; }
 
     /// <summary>How long it takes to go by a role; 0 = as chance has it.</summary>
     public int ReloadMs { get; set; }
@@ -126,6 +142,13 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         (_role, _quorum) = (role, role.Quorum);
         Later(ReloadMs, ReloadMs + (_clock.Chance(3) ? 1500 : 30), () =>
         {
+            _hasSettingsError = HasTypo;
+            if ((HasTypo || StuckAtLsn is not null) && Role == ServerRole.Standby
+                && _role.Upstream != 0)
+            {
+                return;
+            }
+
             if ((_role.Epoch, _role.Upstream) != (_roleInForce.Epoch, _roleInForce.Upstream))
             {
                 Disconnect();
@@ -180,7 +203,10 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         SystemId = SystemId,
         Role = Role!.Value,
         EndLsn = Role == ServerRole.Starting ? 0 : Wal.EndLsn,
-        ReplayedLsn = Role == ServerRole.Standby ? Wal.EndLsn : 0,
+        ReplayedLsn = Role == ServerRole.Standby
+            ? Math.Min(StuckAtLsn ?? ulong.MaxValue, Wal.EndLsn - BacklogBytes)
+            : 0,
+        HasSettingsError = _hasSettingsError && HasTypo,
         StartedLsn = _startedLsn,
         OldestLsn = OldestLsn,
         Timeline = Wal.Timeline,
@@ -253,7 +279,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         {
             if (Permit.Epoch == _committingEpoch)
             {
-                cluster.Invariants.OnAcknowledged(Wal.UpTo(_committingLsn));
+                cluster.Invariants.OnAcknowledged(node, Wal.UpTo(_committingLsn));
                 cluster.Archive = _clock.Chance(10) ? Wal : cluster.Archive;
             }
 
@@ -299,7 +325,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         }
         else if (_source is not null)
         {
-            Wal = _clock.Chance(60) ? _source.Wal : Wal;
+            Wal = _clock.Chance(60) && !_source.HasHangingSenders ? _source.Wal : Wal;
         }
         else if (!TryConnect() && _clock.Chance(2) && cluster.Archive is var archived
             && archived.Timeline == Wal.Timeline && archived.Contains(Wal))
@@ -317,7 +343,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         }
 
         var primary = cluster[_roleInForce.Upstream].Server;
-        bool isAdmitted = primary.Role == ServerRole.Primary
+        bool isAdmitted = primary is { Role: ServerRole.Primary, IsClosed: false }
             && SimulatedCluster.CanReach(node, cluster[primary.Id])
             && (primary.Permit.IsOpen || primary.Permit.Epoch == _roleInForce.Epoch)
             && (primary._tokens.Count == 0 || primary._tokens.Contains(new(Id, _token)))
@@ -348,7 +374,8 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         var order = _rejoin!;
         var source = cluster.Nodes.FirstOrDefault(n => n != node
             && SimulatedCluster.CanReach(node, n)
-            && n.Server.Role == ServerRole.Primary && n.Server._role.Upstream == n.Id
+            && n.Server is { Role: ServerRole.Primary, IsClosed: false }
+            && n.Server._role.Upstream == n.Id
             && n.Server._role.Epoch == order.Epoch)?.Server;
         if (source is null && tries < MostRejoinTries)
         {

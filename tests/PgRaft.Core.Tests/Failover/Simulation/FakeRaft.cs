@@ -23,6 +23,8 @@ internal sealed class FakeLeader(Node node)
 
 internal sealed class FakeRaft(SimulatedCluster cluster)
 {
+    public const string Caller = "admin on node 9";
+
     private const int AskLimitMs = 1000;
 
     private readonly Clock _clock = cluster.Clock;
@@ -39,6 +41,11 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
 
     /// <summary>Epochs that have had a primary, after the first.</summary>
     public int Failovers { get; private set; }
+
+    /// <summary>The leader that an operator has chosen.</summary>
+    public FakeLeader? Chosen { get; set; }
+
+    public bool IsChosenBy(Node node) => Chosen is not null && node.Leader == Chosen;
 
     public FailoverState? OldState() => _log[Math.Max(0, _log.Count - _clock.Between(1, 6))];
 
@@ -108,7 +115,10 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
 
         try
         {
-            Commit(order(new OperatorOrders(machine, State, cluster.Ids, _clock.NowMs)));
+            var given = order(new OperatorOrders(machine, State, cluster.Ids, _clock.NowMs));
+            Commit(machine.Recorded(
+                given with { OrderedBy = Caller }, ViewOf(Leader) with { State = State },
+                _clock.NowMs));
             return true;
         }
         catch (PgraftException)
@@ -116,6 +126,12 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
             return false;
         }
     }
+
+    public bool Survives(int[] lost) => SurvivalCheck.Survives(
+        State!, Leader!.Machine!.Observe(State!, ViewOf(Leader), _clock.NowMs), lost);
+
+    public DatabaseStatus GetStatus() =>
+        Leader!.Machine!.GetStatus(Leader.Node.State!, ViewOf(Leader), _clock.NowMs);
 
     private bool IsConfirmed(FakeLeader leader) =>
         leader == Leader && leader.BelievesItLeads && HasMajority(leader.Node);
@@ -181,6 +197,11 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
         if (order.MustYield)
         {
             _unwilling = leader.Node;
+            Depose(1);
+        }
+        else if (order.NextLeader != 0)
+        {
+            Favourite = cluster[order.NextLeader];
             Depose(1);
         }
         else if (order.Proposal is not null)

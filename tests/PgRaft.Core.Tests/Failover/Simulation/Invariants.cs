@@ -45,14 +45,18 @@ internal sealed class Invariants(SimulatedCluster cluster)
             "a primary lacks an acknowledged commit");
     }
 
-    public void OnAcknowledged(in FakeWal wal)
+    public void OnAcknowledged(Node primary, in FakeWal wal)
     {
         int copies = 0;
+        bool hasLeftZone = primary.Zone is null;
         foreach (var node in cluster.Nodes)
         {
-            copies += node.Server.Wal.Contains(wal) ? 1 : 0;
+            bool hasIt = node.Server.Wal.Contains(wal);
+            copies += hasIt ? 1 : 0;
+            hasLeftZone |= hasIt && node.Zone != primary.Zone;
         }
 
+        Require(PromisedCopies == 0 || hasLeftZone, "an acknowledged commit is in one zone only");
         Require(copies > PromisedCopies, "too few standbys have an acknowledged commit");
         _acknowledged = wal;
         Commits++;

@@ -8,10 +8,13 @@ namespace PgRaft.Core.Tests.Failover.Simulation;
 internal sealed class Node
 {
     private const int MostOrders = 50;
+    private const int ListMs = 1000;
 
     private readonly SimulatedCluster _cluster;
     private readonly Clock _clock;
     private readonly List<Action> _deferred = [];
+    private UpstreamChecks _checks;
+    private long _nextListMs;
     private int _pause;
     private bool _isPausing;
     private bool _isWoken;
@@ -19,6 +22,7 @@ internal sealed class Node
     public Node(SimulatedCluster cluster, int id)
     {
         (_cluster, _clock, Id) = (cluster, cluster.Clock, id);
+        _checks = new UpstreamChecks(id);
         Server = new FakePostgres(cluster, this);
     }
 
@@ -27,6 +31,8 @@ internal sealed class Node
     public FakePostgres Server { get; }
 
     public int Priority { get; set; } = 1;
+
+    public string? Zone { get; set; }
 
     public MemberRecord? Record { get; set; }
 
@@ -94,6 +100,7 @@ internal sealed class Node
         if (Member is null && Server.Role is not null)
         {
             var member = Member = new MemberState(Id);
+            _checks = new UpstreamChecks(Id);
             (Contact, State) = (new PrimaryContact(), _cluster.Raft.OldState());
             Later(member, _clock.Between(10, 200), () => Step(member, State, 0));
         }
@@ -164,9 +171,10 @@ internal sealed class Node
     private void Step(MemberState member, FailoverState? state, int orders)
     {
         Invariants.Require(orders < MostOrders, "a turn does not end");
-        var settings = new MemberSettings(Priority, "host", Id, "");
+        var settings = new MemberSettings(Priority, "host", Id, "", Zone);
         var order = member.Step(
-            new MemberInput(state, Server.GetState(), Record, _cluster.Ids, settings),
+            new MemberInput(
+                state, Server.GetState(), Record, _cluster.Ids, settings, _checks.Results),
             _clock.NowMs);
         Invariants.OnDecision(this, order);
         if (order is MemberOrder.Ask(var report))
@@ -185,6 +193,7 @@ internal sealed class Node
     private void Ask(MemberState member, DatabaseReport report)
     {
         PromisedEpoch = Math.Max(PromisedEpoch, report.ReportedEpoch);
+        report = _cluster.Raft.IsChosenBy(this) ? report with { HasChosenLeader = true } : report;
         _cluster.Raft.Ask(this, report, (answer, leader) =>
         {
             if (Member != member)
@@ -203,11 +212,40 @@ internal sealed class Node
                 {
                     Execute(order);
                 }
+
+                CheckUpstreams(member);
             }
 
             Pause(member, answer is null ? MemberState.UsualPauseMs : member.PauseMs);
         });
     }
+
+    // The list of servers is costly, and seldom changes.
+    private void CheckUpstreams(MemberState member)
+    {
+        if (_clock.NowMs < _nextListMs || State is not { Phase: EpochPhase.Running, Successor: 0 })
+        {
+            return;
+        }
+
+        _nextListMs = _clock.NowMs + ListMs;
+        DatabaseRow[] up =
+        [
+            .. _cluster.Nodes.Where(n => n.Member is not null && SimulatedCluster.CanReach(this, n))
+                .Select(n => new DatabaseRow(n.Id, "standby", null, null, null, null, "at", null)),
+        ];
+        if (_checks.Begin(up, Server.GetState(), _clock.NowMs))
+        {
+            Later(member, _clock.Between(5, 50), () => _checks.OnResults(
+                _checks.Targets.Select(t => (t.NodeId, ReachOf(_cluster[t.NodeId]), (string?)"no")),
+                _clock.NowMs));
+        }
+    }
+
+    private Reach ReachOf(Node other) =>
+        !SimulatedCluster.CanReach(this, other) || other.Server.IsClosed ? Reach.None
+        : Server.IsDeaf ? Reach.Refused
+        : Reach.Complete;
 
     private void Execute(MemberOrder order)
     {

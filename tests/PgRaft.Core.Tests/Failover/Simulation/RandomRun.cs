@@ -21,7 +21,8 @@ internal sealed class RandomRun
         int size = chance.OneOf<int>([3, 3, 3, 3, 5, 5, 7]);
         _cluster = new SimulatedCluster(
             seed, size, chance.OneOf<SyncMode>([.. Enum.GetValues<SyncMode>(), SyncMode.Sync]),
-            chance.Between(1, size / 2), chance.OneOf<int>([1000, 1000, 3000]), trace)
+            chance.Between(0, size / 2), chance.OneOf<int>([1000, 1500, 3000]), trace,
+            chance.Chance(30) ? chance.OneOf<string>(["AABBCCA", "ABCABCA", "BAAAABC"]) : null)
         {
             LeastPauseMs = chance.OneOf<int>([30, 60, 100]),
         };
@@ -45,6 +46,10 @@ internal sealed class RandomRun
             ("put back", n => PutBack(n, isNoticed: true)),
             ("remove old WAL", n => n.Server.OldestLsn = n.Server.Wal.EndLsn - 50),
             ("fall behind with archiving", n => n.Server.Unarchived = 3),
+            ("hang the WAL senders", n => n.Server.HasHangingSenders = true),
+            ("take no connections", n => n.Server.IsClosed = true),
+            ("stop replaying", n => n.Server.StuckAtLsn ??= n.Server.Wal.EndLsn),
+            ("mistype a setting", n => n.Server.HasTypo = true),
             ("depose the leader", _ => _cluster.Raft.Depose(_clock.Between(1, 4000))),
             ("switch over", n => Order(o => o.SwitchOver(_clock.Chance(50) ? 0 : n.Id))),
             ("fail over", _ => Order(o => o.FailOver(acceptsLoss: false))),
@@ -125,7 +130,8 @@ internal sealed class RandomRun
         _cluster.SlowPercent = 0;
         ForAll(node =>
         {
-            (node.Side, node.Server.StalledSinceMs) = (0, null);
+            (node.Side, node.Server.StalledSinceMs, node.Server.StuckAtLsn) = (0, null, null);
+            node.Server.HasHangingSenders = node.Server.IsClosed = node.Server.HasTypo = false;
             node.Thaw();
             node.Start();
         });

@@ -9,6 +9,10 @@ namespace PgRaft.Core.Tests.Failover.Simulation;
 public sealed class RandomRunTests
 {
     [Fact]
+    public void A_thousand_failovers_violate_nothing() => Run(50_000, 1000);
+
+    [Fact]
+    [Trait("Category", "slow")]
     public void Thousands_of_failovers_violate_nothing() => Run(1, 5000);
 
     [Fact]
@@ -21,6 +25,7 @@ public sealed class RandomRunTests
     [InlineData(69)]
     [InlineData(98)]
     [InlineData(131)]
+    [InlineData(227)]
     [InlineData(247)]
     [InlineData(251)]
     [InlineData(279)]

@@ -13,24 +13,28 @@ internal sealed class SimulatedCluster
     private readonly List<string>? _trace;
     private int _number;
 
-    /// <summary>Returns when all follow node 1, with these rules.</summary>
+    /// <summary>Returns when all follow node 1, with these rules; zones have a letter
+    /// for each node.</summary>
     public SimulatedCluster(
         int seed, int size = 3, SyncMode mode = SyncMode.Sync, int standbys = 1,
-        int failoverAfterMs = 3000, List<string>? trace = null)
+        int failoverAfterMs = 3000, List<string>? trace = null, string? zones = null)
     {
         (Clock, _trace) = (new Clock(seed), trace);
         (Raft, Invariants) = (new FakeRaft(this), new Invariants(this));
         Ids = [.. Enumerable.Range(1, size)];
         _nodes = [.. Ids.Select(id => new Node(this, id))];
+        Array.ForEach(_nodes, n => n.Zone = zones?[n.Id - 1].ToString());
         StartAll();
         Tick();
         Settle();
 
         // Longer permits than the new rules allow have to end first.
+        MakeLeader(Raft.Leader!.Node);
         Raft.Leader!.Machine!.Permits.LimitMs =
             Math.Min(Permits.LongestMs, failoverAfterMs * 3 / 4);
         Run(Permits.LongestMs);
         Configure(mode, standbys, failoverAfterMs);
+        Raft.Leader.Machine.Permits.LimitMs = Permits.LongestMs;
         Settle();
     }
 
@@ -119,11 +123,10 @@ internal sealed class SimulatedCluster
             isInForce = o.IsModeInForce;
             return default;
         }) && isInForce);
-        Invariants.PromisedCopies = mode == SyncMode.Strict ? standbys : 0;
+        Invariants.PromisedCopies = mode == SyncMode.Strict ? State!.NeededStandbys : 0;
     }
 
-    public void Pause(int durationMs) => Order(_ =>
-        LeaderOrder.Propose(State, State! with { PausedUntilMs = Clock.NowMs + durationMs }, null));
+    public void Pause(int durationMs) => Order(o => o.Pause(Clock.NowMs + durationMs));
 
     public void KillAll() => Array.ForEach(_nodes, n => n.Kill());
 
@@ -133,7 +136,8 @@ internal sealed class SimulatedCluster
     public void FailOverWithLoss()
     {
         Order(o => o.FailOver(acceptsLoss: true));
-        Raft.Leader!.Machine!.OnForcedFailover(State!, acceptsLoss: true, Clock.NowMs);
+        Raft.Leader!.Machine!.OnForcedFailover(
+            State!, acceptsLoss: true, FakeRaft.Caller, Clock.NowMs);
         Invariants.OnLossAccepted();
     }
 
@@ -142,6 +146,7 @@ internal sealed class SimulatedCluster
         Raft.Favourite = node;
         Raft.Depose(1);
         Until("it leads", () => Raft.Leader?.Machine is not null);
+        Raft.Chosen = Raft.Leader;
         Run(MemberState.UsualPauseMs * 2);
     }
 
@@ -151,6 +156,7 @@ internal sealed class SimulatedCluster
     private bool IsSettled()
     {
         if (State is not { Phase: EpochPhase.Running, Successor: 0, Quorums: [var quorum] }
+            || State.OpenEvent != 0
             || !Primary.Server.Permit.Allows(Clock.NowMs) || Raft.Leader?.Machine is null)
         {
             return false;
@@ -161,7 +167,8 @@ internal sealed class SimulatedCluster
         {
             if (node != Primary && node.IsOn)
             {
-                standbys += node.Priority > 0 ? 1 : 0;
+                standbys += node.Priority > 0 && !node.Server.IsDelayed
+                    && (node.Zone is null || node.Zone != Primary.Zone) ? 1 : 0;
                 if (!node.Server.Follows(Primary.Server) || node.Server.IsRestored)
                 {
                     return false;

@@ -1,0 +1,94 @@
+// One line of the database's history, which is a part of the replicated state.
+// Threading: immutable. Failure: none.
+using System.Globalization;
+
+namespace PgRaft.Core.Failover;
+
+/// <summary>What has changed; the numbers are stored.</summary>
+public enum EventKind
+{
+    /// <summary>Management has begun.</summary>
+    Start = 0,
+
+    /// <summary>The primary was replaced without its help.</summary>
+    Failover = 1,
+
+    /// <summary>The primary has handed over, or tried to.</summary>
+    Switchover = 2,
+
+    /// <summary>An epoch has ended, and its primary was appointed again.</summary>
+    Reappointment = 3,
+
+    /// <summary>The mode or another rule.</summary>
+    Rules = 4,
+
+    /// <summary>Automatic failover is suspended, or resumes.</summary>
+    Maintenance = 5,
+
+    /// <summary>Commits have less protection than the rules ask for, or all of it again.</summary>
+    Protection = 6,
+}
+
+/// <summary>A change of the primary, of the rules or of maintenance.</summary>
+public sealed record FailoverEvent
+{
+    /// <summary>Longer texts are cut, in bytes of UTF-8.</summary>
+    public const int MostTextBytes = 255;
+
+    /// <summary>Counts the events of a cluster from 1.</summary>
+    public long Number { get; init; }
+
+    /// <summary>Unix time in milliseconds. For a primary that fell silent, its last permit.
+    /// </summary>
+    public long AtMs { get; init; }
+
+    /// <summary>What has changed.</summary>
+    public required EventKind Kind { get; init; }
+
+    /// <summary>In which it was complete, or has begun.</summary>
+    public long Epoch { get; init; }
+
+    /// <summary>Node id of the primary before; 0 = it is no change of the primary.</summary>
+    public int From { get; init; }
+
+    /// <summary>Node id of the primary after; 0 = there is none yet.</summary>
+    public int To { get; init; }
+
+    /// <summary>The end of the old primary's WAL, as far as it was heard; 0 = not known.</summary>
+    public ulong FromLsn { get; init; }
+
+    /// <summary>Up to where the new primary has that WAL; 0 = not known.</summary>
+    public ulong ToLsn { get; init; }
+
+    /// <summary>For how long nothing could be written; null = not known, or not over.</summary>
+    public long? PauseMs { get; init; }
+
+    /// <summary>Why, for people.</summary>
+    public required string Cause { get; init; }
+
+    /// <summary>The role and its server; empty = pgraft itself.</summary>
+    public string OrderedBy { get; init; } = "";
+
+    /// <summary>As views and logs name the kind.</summary>
+    public string KindName => Kind.ToString().ToLowerInvariant();
+
+    /// <summary>A position as PostgreSQL writes it; null for 0.</summary>
+    public static string? LsnText(ulong lsn) => lsn == 0
+        ? null
+        : string.Create(CultureInfo.InvariantCulture, $"{lsn >> 32:X}/{(uint)lsn:X}");
+
+    /// <summary>All of it in one line.</summary>
+    public override string ToString()
+    {
+        string by = OrderedBy.Length == 0 ? "" : $", ordered by {OrderedBy}";
+        if (From == 0)
+        {
+            return $"{KindName}{by}: {Cause}";
+        }
+
+        string pause = PauseMs is { } ms ? Words.Duration(ms) : "an unknown time";
+        return $"{KindName} from node {From} to node {To} in epoch {Epoch}{by}: {Cause}; WAL at "
+            + $"{LsnText(FromLsn) ?? "an unknown position"} before and "
+            + $"{LsnText(ToLsn) ?? "an unknown position"} after, no writes for {pause}";
+    }
+}

@@ -1,0 +1,144 @@
+// The bytes that follow a failover state since data version 4.
+//
+//   u8 1 | u8 count | (i64 epoch | u64 lsn)…                               resumptions
+//   u8 2 | u8 flags: 1 automatic standbys, 2 failover_after is chosen      rules
+//   u8 3 | u8 count | (u16 node_id | text zone)…                           zones
+//   u8 4 | i64 open_event | u8 count | event…                              history
+//   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
+//          | u64 to_lsn | i64 pause_ms (-1 = not known) | text cause | text ordered_by
+//   text   u8 bytes | UTF-8
+//
+// They come in this order. An empty one is left out, so a state without any has the same bytes and
+// the same hash in every version.
+// Threading: pure. Failure: as FailoverStateFormat.
+namespace PgRaft.Core.Failover;
+
+internal static class FailoverSections
+{
+    private const byte Resumptions = 1;
+    private const byte Rules = 2;
+    private const byte Zones = 3;
+    private const byte Events = 4;
+    private const byte AutomaticStandbys = 1;
+    private const byte ChosenFailoverAfter = 2;
+
+    private delegate T ItemReader<T>(ref ByteReader reader);
+
+    public static void Write(ByteWriter bytes, FailoverState state)
+    {
+        if (state.Resumptions.Count > 0)
+        {
+            bytes.Byte(Resumptions);
+            WriteAll(bytes, state.Resumptions, Write);
+        }
+
+        if (state.AreStandbysAutomatic || state.IsFailoverAfterChosen)
+        {
+            bytes.Byte(Rules);
+            bytes.Byte((state.AreStandbysAutomatic ? AutomaticStandbys : 0)
+                | (state.IsFailoverAfterChosen ? ChosenFailoverAfter : 0));
+        }
+
+        if (state.Zones.Count > 0)
+        {
+            bytes.Byte(Zones);
+            WriteAll(bytes, state.Zones, Write);
+        }
+
+        if (state.Events.Count > 0)
+        {
+            bytes.Byte(Events);
+            bytes.Int64(state.OpenEvent);
+            WriteAll(bytes, state.Events, Write);
+        }
+    }
+
+    public static FailoverState Read(ref ByteReader reader, FailoverState state)
+    {
+        var resumptions = reader.Skips(Resumptions)
+            ? ReadAll(ref reader, FailoverState.MostResumptions, ReadResumption)
+            : [];
+        int flags = reader.Skips(Rules) ? reader.Byte(AutomaticStandbys | ChosenFailoverAfter) : 0;
+        var zones = reader.Skips(Zones) ? ReadAll(ref reader, byte.MaxValue, ReadZone) : [];
+        bool hasEvents = reader.Skips(Events);
+        return state with
+        {
+            Resumptions = resumptions,
+            AreStandbysAutomatic = (flags & AutomaticStandbys) != 0,
+            IsFailoverAfterChosen = (flags & ChosenFailoverAfter) != 0,
+            Zones = zones,
+            OpenEvent = hasEvents ? reader.Int64(0) : 0,
+            Events = hasEvents ? ReadAll(ref reader, FailoverState.MostEvents, ReadEvent) : [],
+        };
+    }
+
+    private static void WriteAll<T>(
+        ByteWriter bytes, IReadOnlyList<T> all, Action<ByteWriter, T> write)
+    {
+        bytes.Byte(all.Count);
+        foreach (var item in all)
+        {
+            write(bytes, item);
+        }
+    }
+
+    private static T[] ReadAll<T>(ref ByteReader reader, byte most, ItemReader<T> read)
+    {
+        var all = new T[reader.Byte(most)];
+        reader.Require(all.Length > 0);
+        for (int i = 0; i < all.Length; i++)
+        {
+            all[i] = read(ref reader);
+        }
+
+        return all;
+    }
+
+    private static void Write(ByteWriter bytes, Resumption resumption)
+    {
+        bytes.Int64(resumption.Epoch);
+        bytes.Int64((long)resumption.Lsn);
+    }
+
+    private static Resumption ReadResumption(ref ByteReader reader) =>
+        new(reader.Int64(1), (ulong)reader.Int64(long.MinValue));
+
+    private static void Write(ByteWriter bytes, MemberZone member)
+    {
+        bytes.UInt16(member.NodeId);
+        bytes.Text(member.Zone);
+    }
+
+    private static MemberZone ReadZone(ref ByteReader reader) =>
+        new(reader.UInt16(Limits.MinNodeId), reader.Text(FailoverState.MostZoneBytes));
+
+    private static void Write(ByteWriter bytes, FailoverEvent change)
+    {
+        bytes.Int64(change.Number);
+        bytes.Int64(change.AtMs);
+        bytes.Byte((byte)change.Kind);
+        bytes.Int64(change.Epoch);
+        bytes.UInt16(change.From);
+        bytes.UInt16(change.To);
+        bytes.Int64((long)change.FromLsn);
+        bytes.Int64((long)change.ToLsn);
+        bytes.Int64(change.PauseMs ?? -1);
+        bytes.Text(change.Cause);
+        bytes.Text(change.OrderedBy);
+    }
+
+    private static FailoverEvent ReadEvent(ref ByteReader reader) => new()
+    {
+        Number = reader.Int64(1),
+        AtMs = Math.Min(reader.Int64(0), FailoverState.PausedIndefinitely),
+        Kind = (EventKind)reader.Byte((byte)EventKind.Protection),
+        Epoch = reader.Int64(1),
+        From = reader.UInt16(0),
+        To = reader.UInt16(0),
+        FromLsn = (ulong)reader.Int64(long.MinValue),
+        ToLsn = (ulong)reader.Int64(long.MinValue),
+        PauseMs = reader.Int64(-1) is >= 0 and var ms ? ms : null,
+        Cause = reader.Text(FailoverEvent.MostTextBytes),
+        OrderedBy = reader.Text(FailoverEvent.MostTextBytes),
+    };
+}

@@ -1,0 +1,176 @@
+// Writes the database's history. An event is a part of the very state that it tells of, so neither
+// exists without the other.
+//
+// A change of the primary takes several states, and perhaps several leaders. Its event is open from
+// when writes stop until they work again.
+// Threading: as LeaderState. Failure: none.
+namespace PgRaft.Core.Failover;
+
+/// <param name="UnixMs">The leader's time of day.</param>
+/// <param name="SilentMs">For how long the primary has had no permit that it asked for; 0 unless
+/// it is replaced for that.</param>
+/// <param name="PrimaryLsn">The last that was heard of the end of its WAL; 0 = nothing.</param>
+/// <param name="Reports">Of this term.</param>
+internal readonly record struct EventLog(
+    long UnixMs, long SilentMs, ulong PrimaryLsn, MemberReports Reports)
+{
+    private const string Protected = "commits have all the protection of the rules again";
+
+    /// <summary>The rules in one line.</summary>
+    public static string RulesOf(FailoverState state) =>
+        $"mode {state.Mode.ToString().ToLowerInvariant()}, standbys {state.NeededStandbys}"
+        + $"{(state.AreStandbysAutomatic ? " (automatic)" : "")}, failover_after "
+        + $"{Words.Duration(state.FailoverAfterMs)}, max_lag {state.MaxLagBytes} bytes";
+
+    /// <summary>Why a primary that fails is not replaced.</summary>
+    public static string MaintenanceOf(FailoverState state) =>
+        state.PausedUntilMs == FailoverState.PausedIndefinitely
+            ? "automatic failover is off: the primary has \"pgraft.manage_replication\" off"
+            : $"automatic failover is suspended until {Words.Time(state.PausedUntilMs)}";
+
+    /// <summary>A proposed state, with what it changes in its history.</summary>
+    public FailoverState Record(FailoverState? before, LeaderOrder order)
+    {
+        var next = order.Proposal!;
+        if (before is null)
+        {
+            return Add(next, EventKind.Start, $"node {next.Primary} is the primary; "
+                + RulesOf(next), order);
+        }
+
+        if (RulesOf(before) != RulesOf(next))
+        {
+            next = Add(next, EventKind.Rules, RulesOf(next), order);
+        }
+
+        if (before.PausedUntilMs != next.PausedUntilMs)
+        {
+            string text =
+                next.PausedUntilMs == 0 ? "automatic failover resumes" : MaintenanceOf(next);
+            next = Add(next, EventKind.Maintenance, text, order);
+        }
+
+        next = WithChangeOfPrimary(before, next, order);
+
+        // New rules or zones come a moment before their quorum, so only then is a lack recorded.
+        bool isNewQuorum = before.Phase != EpochPhase.Running
+            || !before.Quorums[^1].Equals(next.Quorums[^1]);
+        return next.Phase == EpochPhase.Running && (isNewQuorum || IsMended(before, next))
+            ? WithProtection(next, order)
+            : next;
+    }
+
+    /// <summary>Once writes work again.</summary>
+    public FailoverState Closed(FailoverState state)
+    {
+        long unixMs = UnixMs;
+        return Amend(state, e => e with { PauseMs = Math.Max(0, unixMs - e.AtMs) }) with
+        {
+            OpenEvent = 0,
+        };
+    }
+
+    private static FailoverState Amend(
+        FailoverState state, Func<FailoverEvent, FailoverEvent> change) => state with
+        {
+            Events = [.. state.Events.Select(e => e.Number == state.OpenEvent ? change(e) : e)],
+        };
+
+    private static bool IsMended(FailoverState before, FailoverState next) =>
+        QuorumChoice.Shortfall(before) is not null && QuorumChoice.Shortfall(next) is null;
+
+    private static string Cut(string text) => Words.OneLine(text, FailoverEvent.MostTextBytes);
+
+    private static FailoverEvent With(FailoverEvent change, LeaderOrder order) => change with
+    {
+        Cause = order.Reason is null or LeaderDecision.HandedOver
+            || change.Cause.Contains(order.Reason, StringComparison.Ordinal)
+            ? change.Cause
+            : Cut($"{change.Cause}; then {order.Reason}"),
+        OrderedBy = order.OrderedBy is { } by ? Cut(by) : change.OrderedBy,
+    };
+
+    private FailoverState WithChangeOfPrimary(
+        FailoverState before, FailoverState next, LeaderOrder order)
+    {
+        bool wasStable = before is { Phase: EpochPhase.Running, Successor: 0 };
+        if (wasStable == (next is { Phase: EpochPhase.Running, Successor: 0 })
+            && (wasStable || (before.Epoch, before.Phase) == (next.Epoch, next.Phase)))
+        {
+            return next;
+        }
+
+        if (wasStable)
+        {
+            var kind = next.Phase == EpochPhase.Running ? EventKind.Switchover : EventKind.Failover;
+            next = Add(next, kind, order.Reason ?? "", order);
+            var (atMs, lsn) = (UnixMs - SilentMs, PrimaryLsn);
+            return Amend(
+                next with { OpenEvent = next.Events[^1].Number },
+                e => e with { AtMs = Math.Max(0, atMs), From = before.Primary, FromLsn = lsn });
+        }
+
+        var self = this;
+        return Amend(next, e => self.Continued(With(e, order), before, next));
+    }
+
+    private FailoverEvent Continued(FailoverEvent change, FailoverState before, FailoverState next)
+    {
+        if (next.Phase == EpochPhase.Promoting)
+        {
+            return change with
+            {
+                FromLsn = ReportedLsn(next, change.From) ?? change.FromLsn,
+                ToLsn = ReportedLsn(next, next.Primary) ?? 0,
+            };
+        }
+
+        bool isAgain = before.Phase == EpochPhase.Promoting && change.Kind == EventKind.Failover
+            && next.Primary == change.From;
+        return next.Phase == EpochPhase.Vacant ? change : change with
+        {
+            Kind = isAgain ? EventKind.Reappointment : change.Kind,
+            Epoch = next.Epoch,
+            To = next.Primary,
+        };
+    }
+
+    private ulong? ReportedLsn(FailoverState state, int nodeId) =>
+        Reports[nodeId]?.Report is { } report && report.ReportedEpoch == state.Epoch
+            ? report.ReportedLsn
+            : null;
+
+    private FailoverState WithProtection(FailoverState next, LeaderOrder order)
+    {
+        string text = QuorumChoice.Shortfall(next) ?? Protected;
+        string last = next.Events.LastOrDefault(e => e.Kind == EventKind.Protection)?.Cause
+            ?? Protected;
+        return text == last || next.Mode == SyncMode.Async
+            ? next
+            : Add(next, EventKind.Protection, text, order);
+    }
+
+    // Standbys that come and go must not push the failovers out.
+    private FailoverState Add(FailoverState state, EventKind kind, string cause, LeaderOrder order)
+    {
+        List<FailoverEvent> events = [.. state.Events];
+        events.Add(new FailoverEvent
+        {
+            Number = events.Count == 0 ? 1 : events[^1].Number + 1,
+            AtMs = UnixMs,
+            Kind = kind,
+            Epoch = state.Epoch,
+            Cause = Cut(cause),
+            OrderedBy = Cut(order.OrderedBy ?? ""),
+        });
+        if (events.Count > FailoverState.MostEvents)
+        {
+            Predicate<FailoverEvent> isMinor = e => e.Kind == EventKind.Protection;
+            events.RemoveAt(events.FindAll(isMinor).Count * 3 > events.Count
+                ? events.FindIndex(isMinor)
+                : 0);
+        }
+
+        return state with { Events = events };
+    }
+}

@@ -1,0 +1,43 @@
+// Keeps Raft's leadership off the primary's host: lost together, they cost an election before the
+// failover can begin.
+// Threading: as LeaderState. Failure: a transfer that fails is ordered again later.
+namespace PgRaft.Core.Failover;
+
+internal sealed class LeaderPlacement(int selfId)
+{
+    // Every member that is up has reported by then, and an operator's call has its answer.
+    private const int SettleMs = 1000;
+    private const int RetryMs = 10_000;
+
+    private long _notBeforeMs;
+    private bool _isChosen;
+    private bool _hasNewPrimary;
+
+    public void OnReport(DatabaseReport report) => _isChosen |= report.HasChosenLeader;
+
+    /// <summary>If an operator has chosen this leader, that was for another primary.</summary>
+    public void OnNewPrimary() => _hasNewPrimary = true;
+
+    /// <summary>Who is to lead instead; 0 = nobody. Of two members neither leads alone.</summary>
+    public int Next(FailoverState state, LeaderObservations seen, long stateSinceMs)
+    {
+        if (state.Primary != selfId || (_isChosen && !_hasNewPrimary) || seen.IsPaused
+            || seen.Members.Count < 3
+            || state is not { Phase: EpochPhase.Running, Successor: 0, Quorums.Count: 1 }
+            || seen.NowMs < Math.Max(_notBeforeMs, stateSinceMs + SettleMs))
+        {
+            return 0;
+        }
+
+        // Outside the primary's zone, and not its likely successor.
+        var best = seen.Members
+            .Where(m => m.NodeId != selfId && m is { IsUnknown: false, HasProblem: false }
+                && m.FollowsEpoch == state.Epoch && seen.Hears(state, m))
+            .OrderByDescending(m => state.AreApart(selfId, m.NodeId))
+            .ThenBy(m => m.Priority)
+            .ThenByDescending(m => m.NodeId)
+            .FirstOrDefault();
+        _notBeforeMs = best is null ? 0 : seen.NowMs + RetryMs;
+        return best?.NodeId ?? 0;
+    }
+}

@@ -1,0 +1,62 @@
+// What follows for a primary that Raft hears, and its standbys or clients do not.
+// Threading: as LeaderState. Failure: none.
+namespace PgRaft.Core.Failover;
+
+internal static class PrimaryReach
+{
+    public const string NoAnswer = "its server takes no connections";
+
+    // Checks that fail come every five seconds. A machine that is only busy answers one of them.
+    private const int UnansweredChecks = 4;
+
+    /// <summary>Whether nobody who has tried has had an answer for a while. A refusal is one: a
+    /// mistake in pg_hba.conf need not concern clients.</summary>
+    public static bool IsUnanswering(
+        FailoverState state, MemberReports reports, IReadOnlyList<int> members, long nowMs)
+    {
+        bool isTried = false;
+        for (int i = 0; i < members.Count; i++)
+        {
+            if (reports.CheckOf(state, members[i], state.Primary, nowMs) is { } check)
+            {
+                isTried = true;
+                if (check is not { Reach: Reach.None, Times: >= UnansweredChecks })
+                {
+                    return false;
+                }
+            }
+        }
+
+        return isTried;
+    }
+
+    /// <summary>In strict mode, when commits have lacked standbys for failover_after: the standby
+    /// that enough others could follow instead; 0 = none.</summary>
+    public static int Rescuer(
+        FailoverState state, MemberReports reports, MemberObservation[] members, long nowMs)
+    {
+        if (state.Mode != SyncMode.Strict || QuorumChoice.Of(
+            state, state.Primary, members.Where(m => m.FollowsEpoch == state.Epoch)) is not null)
+        {
+            return 0;
+        }
+
+        var standbys = Array.FindAll(members, m => m.NodeId != state.Primary && !m.IsDelayed
+            && reports.Recent(state, m.NodeId, nowMs) is
+            { Role: ServerRole.Standby, Note: null, Waiting: null, IsIncomplete: false });
+        var best = standbys.Where(m => m.IsReady)
+            .MaxBy(m => reports[m.NodeId]!.Value.Report.EndLsn);
+        return best is not null && QuorumChoice.Of(state, best.NodeId, standbys.Where(
+            m => reports.CheckOf(state, m.NodeId, best.NodeId, nowMs)?.Reach < Reach.Refused
+                && IsCutOffByPrimary(state, reports, m.NodeId, nowMs)))
+            is not null
+            ? best.NodeId
+            : 0;
+    }
+
+    // One that is not connected, and has not noticed in a check, may by now reach nobody.
+    private static bool IsCutOffByPrimary(
+        FailoverState state, MemberReports reports, int nodeId, long nowMs) =>
+        reports[state.Primary]?.Report.Standbys?.Any(s => s.NodeId == nodeId) == true
+        || reports.CheckOf(state, nodeId, state.Primary, nowMs)?.Reach >= Reach.Refused;
+}

@@ -1,0 +1,168 @@
+// A standby that could not take over is found, named, and holds up no failover.
+using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
+
+namespace PgRaft.Cluster.Tests;
+
+public sealed class BadStandbyTests : ServerTest
+{
+    // A frozen primary resets no connection: PostgreSQL's WAL receivers would wait for a minute.
+    [Theory]
+    [InlineData("paused")]
+    [InlineData("mistyped")]
+    [InlineData("frozen")]
+    public async Task It_holds_up_no_failover(string fault)
+    {
+        var cluster = await ManagedCluster.StartAsync(
+            configure: s => s.Settings["pgraft.failover_priority"] = s.NodeId == 2 ? "9" : "1");
+        Keep(cluster.Servers);
+        var (primary, bad, good) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
+        await cluster.MakeLeaderAsync(good);
+        await primary.ExecuteAsync("INSERT INTO probe VALUES (7)");
+        await cluster.FollowedAsync(primary);
+        int startup = await bad.ScalarAsync<int>(
+            "SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'");
+        await using var stuck = fault == "frozen" ? await Freezer.ProcessesAsync(startup) : null;
+        await (fault switch
+        {
+            "paused" => bad.ExecuteAsync("SELECT pg_wal_replay_pause()"),
+            "mistyped" => File.AppendAllTextAsync(
+                Path.Combine(bad.DataDirectory, "postgresql.conf"), "work_men = 8MB\n",
+                TestContext.Current.CancellationToken),
+            _ => Task.CompletedTask,
+        });
+
+        await using var frozen = await Freezer.ServerAsync(primary);
+
+        await Poll.UntilAsync("node 3 takes writes", async () =>
+        {
+            await good.ExecuteAsync("INSERT INTO probe VALUES (8)");
+            return true;
+        });
+        Assert.Equal(1, await good.ScalarAsync<long>("SELECT count(*) FROM probe WHERE i = 7"));
+        await NoteAsync(good, 2, fault switch
+        {
+            "paused" => "delayed or paused",
+            "mistyped" => "a configuration file has an error",
+            _ => "startup process",
+        });
+    }
+
+    // Its startup process still looks as if it waited for WAL.
+    [Fact]
+    public async Task One_that_hangs_still_reports_all_that_it_has_confirmed()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, bad) = (cluster.Servers[1], cluster.Servers[2]);
+        await cluster.MakeLeaderAsync(cluster.Servers[3]);
+        int sender = await primary.ScalarAsync<int>(
+            "SELECT pid FROM pg_stat_replication WHERE application_name LIKE 'pgraft_3_%'");
+        int startup = await Poll.UntilAsync(
+            "it waits for WAL",
+            () => bad.ScalarAsync<int>(
+                "SELECT coalesce(max(pid), 0) FROM pg_stat_activity "
+                    + "WHERE wait_event = 'RecoveryWalStream'"),
+            pid => pid != 0);
+        await using var stuck = await Freezer.ProcessesAsync(startup);
+        (await Freezer.ProcessesAsync(sender)).Abandon();
+        await primary.ExecuteAsync("INSERT INTO probe VALUES (7)");
+
+        await primary.KillAsync();
+        await Poll.UntilAsync("a server is appointed", () => bad.ScalarAsync<bool>(
+            "SELECT primary_id <> 1 FROM pgraft.failover"));
+        await stuck.ThawAsync();
+
+        Assert.Equal(1, await (await cluster.PrimaryAsync()).ScalarAsync<long>(
+            "SELECT count(*) FROM probe WHERE i = 7"));
+    }
+
+    [Fact]
+    public async Task One_that_nobody_can_follow_is_found_unasked_and_gets_no_switchover()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, bad) = (cluster.Servers[1], cluster.Servers[2]);
+        await File.WriteAllTextAsync(
+            Path.Combine(bad.DataDirectory, "pg_hba.conf"),
+            "local all all trust\nhost all all samenet trust\n",
+            TestContext.Current.CancellationToken);
+        await bad.ReloadAsync();
+
+        await NoteAsync(primary, 2, "no pg_hba.conf entry", TimeSpan.FromSeconds(60));
+        var error = await Poll.UntilAsync(
+            "it does not count",
+            async () => await primary.ScalarAsync<bool>(
+                "SELECT sync = 'async' FROM pgraft.cluster WHERE node_id = 2")
+                ? await primary.ErrorOfAsync("SELECT pgraft_switchover(2)")
+                : null,
+            refusal => refusal is not null);
+
+        Assert.Equal("55000", error!.SqlState);
+        Assert.Contains("could not follow node 2", error.Detail, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task One_with_lower_limits_than_the_primary_is_never_promoted()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var primary = cluster.Servers[1];
+        await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
+        primary.Settings["max_locks_per_transaction"] = "200";
+        await primary.RestartAsync();
+        await NoteAsync(primary, 2, "lower than the primary's");
+        await NoteAsync(primary, 3, "lower than the primary's");
+        await primary.ExecuteAsync("SELECT pgraft_maintenance(NULL)");
+
+        await primary.KillAsync();
+
+        await Poll.UntilAsync(
+            "the primary is missed, and not replaced",
+            () => cluster.Servers[2].ScalarAsync<bool>(
+                "SELECT state = 'no primary' AND reason LIKE '%no reachable standby%' "
+                    + "FROM pgraft.database"));
+    }
+
+    [Fact]
+    public async Task A_connection_string_that_somebody_has_removed_is_put_back()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        const string Receiver = "SELECT coalesce(max(pid), 0) FROM pg_stat_wal_receiver";
+        var standby = cluster.Servers[2];
+        int before = await standby.ScalarAsync<int>(Receiver);
+
+        await standby.ExecuteAsync("ALTER SYSTEM SET primary_conninfo = ''");
+        await standby.ExecuteAsync("SELECT pg_reload_conf()");
+
+        Assert.NotEqual(0, await Poll.UntilAsync(
+            "another receiver", () => standby.ScalarAsync<int>(Receiver),
+            pid => pid != 0 && pid != before));
+    }
+
+    [Theory]
+    [InlineData("sync", 1)]
+    [InlineData("strict", 2)]
+    public async Task Senders_that_hang_do_not_stop_commits(string mode, int writer)
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var primary = cluster.Servers[1];
+        await primary.ExecuteAsync($"SELECT pgraft_configure_failover('{mode}')");
+        await cluster.FollowedAsync(primary);
+        int[] senders = await primary.ScalarAsync<int[]>(
+            "SELECT array_agg(pid) FROM pg_stat_replication WHERE sync_state = 'quorum'");
+
+        await using var frozen = await Freezer.ProcessesAsync(senders);
+
+        Assert.Equal(writer, (await cluster.PrimaryAsync()).NodeId);
+    }
+
+    private static Task<string> NoteAsync(
+        TestServer server, int nodeId, string part, TimeSpan? deadline = null) => Poll.UntilAsync(
+            $"the note of node {nodeId}",
+            () => server.ScalarAsync<string>(
+                "SELECT coalesce(note, '') FROM pgraft.cluster WHERE node_id = $1", nodeId),
+            note => note.Contains(part, StringComparison.Ordinal), deadline);
+}

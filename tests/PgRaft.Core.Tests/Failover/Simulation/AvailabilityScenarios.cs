@@ -1,0 +1,198 @@
+// A healthy majority writes, whatever is wrong with the rest.
+using PgRaft.Core.Failover;
+
+using Xunit;
+
+namespace PgRaft.Core.Tests.Failover.Simulation;
+
+public sealed class AvailabilityScenarios
+{
+    private const int DefaultMs = FailoverState.DefaultFailoverAfterMs;
+    private const int LimitMs = DefaultMs + 3000;
+
+    [Theory]
+    [InlineData("paused", 0)]
+    [InlineData("paused", 5000)]
+    [InlineData("stuck", 5000)]
+    [InlineData("stuck", 0)]
+    [InlineData("mistyped", 0)]
+    [InlineData("closed", 40_000)]
+    public void One_bad_standby_does_not_hold_up_a_failover(string fault, int beforeMs)
+    {
+        var cluster = Start(seed: 1);
+        var bad = cluster[2].Server;
+        (bad.IsDelayed, bad.HasTypo, bad.IsClosed) =
+            (fault == "paused", fault == "mistyped", fault == "closed");
+        bad.StuckAtLsn = fault == "stuck" ? bad.Wal.EndLsn : null;
+        cluster[2].Priority = 9;
+        cluster.Run(beforeMs);
+        cluster.Until("both have all", () => bad.Wal.EndLsn == cluster[3].Server.Wal.EndLsn);
+
+        cluster[1].Kill();
+
+        Assert.True(cluster.WritesWithin(LimitMs));
+        Assert.Equal(3, cluster.State!.Primary);
+    }
+
+    [Fact]
+    public void A_server_that_has_failed_to_take_over_is_not_appointed_again()
+    {
+        var cluster = Start(seed: 10);
+        cluster[1].Server.StalledSinceMs = cluster.Clock.NowMs;
+        cluster.Run(300);
+        (cluster[2].Server.StuckAtLsn, cluster[2].Priority) = (ulong.MaxValue, 9);
+
+        cluster[1].Kill();
+
+        Assert.True(cluster.WritesWithin(LimitMs));
+        Assert.Equal((3, 3), (cluster.State!.Primary, cluster.State.Epoch));
+    }
+
+    [Fact]
+    public void An_accepted_loss_takes_the_most_WAL_also_from_a_standby_that_is_unfit()
+    {
+        var cluster = Start(seed: 11);
+        cluster[3].Server.IsDeaf = true;
+        cluster[2].Server.StuckAtLsn = cluster[2].Server.Wal.EndLsn;
+        cluster.Pause(600_000);
+        cluster.Run(5000);
+        cluster[1].Kill();
+
+        cluster.FailOverWithLoss();
+        cluster.Until("one is appointed", () => cluster.State!.Primary != 1);
+
+        Assert.Equal(2, cluster.State!.Primary);
+    }
+
+    [Fact]
+    public void A_standby_that_could_not_take_over_leaves_the_quorum_and_is_refused()
+    {
+        var cluster = Start(seed: 2);
+
+        cluster[2].Server.IsClosed = true;
+        cluster.Until("it does not count", () => cluster.State!.Quorums[^1].Standbys is [3]);
+
+        Assert.Contains("could not follow node 2", cluster.Row(2).Note, StringComparison.Ordinal);
+        Assert.Equal(DatabaseState.Degraded, cluster.Raft.GetStatus().State);
+        Assert.False(cluster.Raft.Order(o => o.SwitchOver(2)));
+
+        cluster[2].Server.IsClosed = false;
+        cluster.Settle();
+
+        Assert.True(cluster.Raft.Order(o => o.SwitchOver(2)));
+    }
+
+    [Fact]
+    public void Among_equal_WAL_the_standby_that_has_replayed_most_is_appointed()
+    {
+        var cluster = Start(seed: 3);
+        cluster[1].Server.StalledSinceMs = cluster.Clock.NowMs;
+        cluster.Run(300);
+        cluster[2].Server.BacklogBytes = 5;
+
+        cluster[1].Kill();
+        cluster.UntilItWrites();
+
+        Assert.Equal(3, cluster.State!.Primary);
+    }
+
+    [Theory]
+    [InlineData(SyncMode.Sync, true)]
+    [InlineData(SyncMode.Strict, false)]
+    public void Senders_that_hang_are_found_within_failover_after(SyncMode mode, bool stays)
+    {
+        var cluster = Start(seed: 4, mode);
+
+        cluster[1].Server.HasHangingSenders = true;
+        cluster.Run(200);
+
+        Assert.True(cluster.WritesWithin(LimitMs));
+        Assert.Equal(stays, cluster.State!.Primary == 1);
+    }
+
+    [Fact]
+    public void A_standby_whose_sender_hangs_stays_out_and_says_why()
+    {
+        var cluster = Start(seed: 5);
+
+        cluster[1].Server.HasHangingSenders = true;
+        cluster.Run(LimitMs);
+        long revision = cluster.State!.Revision;
+        cluster.MakeLeader(cluster[2]);
+        cluster.Run(10_000);
+
+        Assert.Equal(revision, cluster.State.Revision);
+        Assert.Contains("confirms no WAL", cluster.Row(2).Note, StringComparison.Ordinal);
+        Assert.Null(cluster.Row(2).LagSeconds);
+        Assert.Equal("node 2 or 3; not node 1", $"{cluster.Raft.GetStatus().Survives}");
+    }
+
+    [Fact]
+    public void A_primary_that_takes_no_connections_hands_over()
+    {
+        var cluster = Start(seed: 6);
+
+        cluster[1].Server.IsClosed = true;
+        cluster.Until("a check has failed", () => cluster.Raft.Leader!.Machine!.Reports
+            .CheckOf(cluster.State!, 2, 1, cluster.Clock.NowMs)?.Reach == Reach.None);
+        cluster.Run(10_000);
+        Assert.Equal(1, cluster.State!.Primary);
+        cluster.Until("it has handed over", () => cluster.State.Primary != 1);
+
+        var change = cluster.State.Events.Last(e => e.From != 0);
+        Assert.Equal("its server takes no connections", change.Cause);
+    }
+
+    [Fact]
+    public void A_new_leader_begins_nothing_that_needs_a_member_which_it_has_not_heard()
+    {
+        var cluster = new SimulatedCluster(seed: 7, size: 5);
+        cluster.MakeLeader(cluster[1]);
+
+        cluster[1].Kill();
+        cluster[2].Kill();
+        cluster.Run(20_000);
+
+        Assert.Equal((1, EpochPhase.Running), (cluster.State!.Epoch, cluster.State.Phase));
+        Assert.Equal(DatabaseState.NoPrimary, cluster.Raft.GetStatus().State);
+    }
+
+    [Fact]
+    public void A_switchover_without_a_primary_is_refused()
+    {
+        var cluster = Start(seed: 8);
+        cluster.Pause(600_000);
+        Assert.Equal(DatabaseState.Maintenance, cluster.Raft.GetStatus().State);
+
+        cluster[1].Kill();
+        cluster.Run(LimitMs);
+
+        Assert.False(cluster.Raft.Order(o => o.SwitchOver(0)));
+        var status = cluster.Raft.GetStatus();
+        Assert.Equal((DatabaseState.NoPrimary, null), (status.State, status.Survives));
+        Assert.Contains("during maintenance", status.Reason, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Leadership_leaves_the_primary_and_its_zone_unless_an_operator_has_chosen_it()
+    {
+        var cluster = new SimulatedCluster(seed: 9, size: 5, standbys: 0, zones: "ABCAA");
+        cluster.MakeLeader(cluster[1]);
+        cluster.Run(30_000);
+        Assert.Equal(1, cluster.Raft.Leader!.Node.Id);
+
+        cluster.Raft.Favourite = cluster[1];
+        cluster.Raft.Depose(1);
+        cluster.Run(3000);
+
+        Assert.InRange(cluster.Raft.Leader.Node.Id, 2, 3);
+        Assert.Equal(1, cluster.State!.Epoch);
+    }
+
+    private static SimulatedCluster Start(int seed, SyncMode mode = SyncMode.Sync)
+    {
+        var cluster = new SimulatedCluster(seed, mode: mode, failoverAfterMs: DefaultMs);
+        cluster.MakeLeader(cluster[3]);
+        return cluster;
+    }
+}
