@@ -237,8 +237,9 @@ chaos: ## real servers under faults (SECONDS=60 SEED=random NODES=3 OPTIONS=--ke
 pictures: ## take the pictures of the status page in docs/monitoring anew
 	@TIER=cluster $(TOP)/build/test-tools.sh slow && $(TOP)/build/setup.sh
 	@$(MAKE) --no-print-directory -f $(TOP)/Makefile all
-	@$(TOP)/build/test.sh --tier cluster --filter '*StatusPagePicturesTests'
+	@$(TOP)/build/test.sh --tier cluster --filter '*StatusPagePicturesTests' --filter '*StatusPageDatabaseTests'
 	cp $(ARTIFACTS)/screenshots/status-page*.png $(TOP)/docs/monitoring/
+	cp $(ARTIFACTS)/screenshots/degraded.png $(TOP)/docs/monitoring/status-page-database.png
 
 verify: ## check format, layering and style without writing
 	@$(TOP)/build/verify.sh

@@ -1,6 +1,8 @@
-// The part of the status page that shows a managed database, and is hidden without one.
+// The part of the status page that shows a managed database, and is hidden without one. A picture
+// of each state is left in artifacts/screenshots.
 //
 // Threading: one test, with a cluster of its own. Failure: the page as it was.
+using Microsoft.Playwright;
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
@@ -10,30 +12,64 @@ namespace PgRaft.Cluster.Tests;
 public sealed class StatusPageDatabaseTests : StatusPageTest
 {
     private const string Rows = """
-        () => [...document.querySelectorAll("#databases tr")]
+        id => [...document.querySelectorAll("#" + id + " tr")]
             .map(r => [...r.cells].map(c => c.textContent).join("|"))
         """;
 
     [Fact]
     [FiguresOf(
-        "databases", "Node", "Address", "Role", "Timeline", "Lag", "Commits wait", "Note")]
-    public async Task Each_server_is_what_it_was_made()
+        "databases", "Node", "Zone", "Address", "Role", "Timeline", "Lag", "Commits wait", "Note")]
+    [FiguresOf("events", "Time", "Change", "Primary", "No writes for", "Ordered by", "Cause")]
+    public async Task The_headline_is_true_in_each_state()
     {
-        var cluster = await ManagedCluster.StartAsync(configure: Serve);
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
+        {
+            Serve(server);
+            server.Settings["pgraft.zone"] = $"'eu-{server.NodeId}'";
+            server.Settings["max_slot_wal_keep_size"] = "1GB";
+        });
         Keep(cluster.Servers);
-        var (first, second) = (cluster.Servers[1], cluster.Servers[2]);
-        await cluster.Servers[3].KillAsync();
+        var (first, second, third) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
+        await third.ExecuteAsync("SELECT pgraft_switchover(2)");
+        await cluster.FollowedAsync(second);
+        await using var browser = await BrowserAsync(third);
+        var page = browser.Page;
+        await HeadlineAsync(page, "healthy", "good", "Writes work: node 2 takes writes");
+        Assert.Matches(
+            @"^[-\d]+ [:.\d]+\|switchover\|1 → 2\|[.\d]+ m?s\|postgres on node 3\|as requested$",
+            (await page.EvaluateAsync<string[]>(Rows, "events"))[0]);
+        Assert.Equal(
+            "any one server, or zone eu-1, eu-2 or eu-3|sync|1 of 1 wanted|3.0 s|–|2",
+            string.Join('|', await page.Locator("#rules dd").AllTextContentsAsync()));
 
-        await using var browser = await BrowserAsync(second);
-
+        await first.KillAsync();
+        await HeadlineAsync(page, "degraded", "warn", "Degraded: node 2 takes writes; node 1: it");
         string[] wanted =
         [
-            $"1|127.0.0.1:{first.Port}|primary|1|–|–|",
-            $"2|127.0.0.1:{second.Port}|standby|1|0 B, 0.0 s|yes|",
-            "3|–|unknown|–|–|–|it has not reported recently",
+            "1|eu-1|–|unknown|–|–|–|it has not reported recently",
+            $"2|eu-2|127.0.0.1:{second.Port}|primary|2|–|–|",
+            $"3|eu-3|127.0.0.1:{third.Port}|standby|2|0 B, 0.0 s|yes|",
         ];
         await Poll.UntilAsync(
-            "the page shows them", () => browser.Page.EvaluateAsync<string[]>(Rows),
+            "the page shows them", () => page.EvaluateAsync<string[]>(Rows, "databases"),
             rows => rows.SequenceEqual(wanted));
+
+        await first.StartAsync();
+        await cluster.FollowedAsync(second);
+        await second.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
+        await HeadlineAsync(page, "maintenance", "warn", "Maintenance: node 2 takes writes; auto");
+        await second.KillAsync();
+        await HeadlineAsync(page, "no-primary", "bad", "No primary: node 2 has no permit");
+        await first.KillAsync();
+        await HeadlineAsync(page, "unknown", "bad", "Not known here: this member has had no");
+    }
+
+    private static async Task HeadlineAsync(IPage page, string name, string kind, string text)
+    {
+        var view = await PageView.UntilAsync(
+            page, text, v => v.Verdict.StartsWith(text, StringComparison.Ordinal));
+        Assert.StartsWith(kind, view.VerdictKind, StringComparison.Ordinal);
+        string file = Path.Combine(TestRun.Top, "artifacts", "screenshots", $"{name}.png");
+        await page.ScreenshotAsync(new PageScreenshotOptions { Path = file });
     }
 }
