@@ -376,3 +376,79 @@ tests:
               job: pgraft
             exp_annotations:
               summary: "Commits in pgraft wait for no standby"
+  - name: PgraftCommitsWait
+    interval: 10s
+    input_series:
+      - series: 'pgraft_database_state{job="pgraft", instance="a", state="commits wait"}'
+        values: '0 0 1 1 1 1'
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: PgraftCommitsWait
+        exp_alerts: []
+      - eval_time: 50s
+        alertname: PgraftCommitsWait
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: pgraft
+            exp_annotations:
+              summary: "The primary of pgraft acknowledges no commits"
+  - name: PgraftDatabaseDegraded
+    interval: 1m
+    input_series:
+      - series: 'pgraft_database_state{job="pgraft", instance="a", state="degraded"}'
+        values: '0 1x20'
+      - series: 'pgraft_database_state{job="pgraft", instance="a", state="maintenance"}'
+        values: '0x21'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: PgraftDatabaseDegraded
+        exp_alerts: []
+      - eval_time: 17m
+        alertname: PgraftDatabaseDegraded
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: pgraft
+              state: degraded
+            exp_annotations:
+              summary: "The database of pgraft has the state degraded"
+  - name: PgraftSurvivesNoLoss
+    interval: 1m
+    input_series:
+      - series: 'pgraft_database_survives_servers{job="pgraft", instance="a"}'
+        values: '1 0 0 0 0'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: PgraftSurvivesNoLoss
+        exp_alerts: []
+      - eval_time: 4m
+        alertname: PgraftSurvivesNoLoss
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: pgraft
+            exp_annotations:
+              summary: "The loss of one more server of pgraft can stop writes"
+  - name: PgraftZoneNeeded
+    interval: 1m
+    input_series:
+      - series: 'pgraft_database_survives_zone{job="pgraft", instance="a", zone="A"}'
+        values: '1 0 0 0 0'
+      - series: 'pgraft_database_survives_zone{job="pgraft", instance="a", zone="B"}'
+        values: '1 1 1 1 1'
+      - series: 'pgraft_database_survives_zone{job="pgraft-second", instance="c", zone="only"}'
+        values: '0 0 0 0 0'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: PgraftZoneNeeded
+        exp_alerts: []
+      - eval_time: 4m
+        alertname: PgraftZoneNeeded
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: pgraft
+              zone: A
+            exp_annotations:
+              summary: "The loss of zone A of pgraft would stop writes"

@@ -112,6 +112,40 @@ groups:
         annotations:
           summary: "No server of {{ $labels.job }} takes writes"
 
+      - alert: PgraftCommitsWait
+        expr: max by (job) (pgraft_database_state{state="commits wait"}) == 1
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The primary of {{ $labels.job }} acknowledges no commits"
+
+      - alert: PgraftDatabaseDegraded
+        expr: max by (job, state) (pgraft_database_state{state=~"degraded|maintenance"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The database of {{ $labels.job }} has the state {{ $labels.state }}"
+
+      - alert: PgraftSurvivesNoLoss
+        expr: max by (job) (pgraft_database_survives_servers) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The loss of one more server of {{ $labels.job }} can stop writes"
+
+      - alert: PgraftZoneNeeded
+        expr: >-
+          max by (job, zone) (pgraft_database_survives_zone) == 0
+          and on (job) count by (job) (count by (job, zone) (pgraft_database_survives_zone)) > 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The loss of zone {{ $labels.zone }} of {{ $labels.job }} would stop writes"
+
       - alert: PgraftStandbyLag
         expr: pgraft_database_lag_bytes > 268435456
         for: 2m

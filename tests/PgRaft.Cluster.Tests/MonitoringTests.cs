@@ -208,6 +208,14 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
     [Fact]
     public async Task Prometheus_scrapes_every_member()
     {
+        var managed = new List<string>();
+        var database = await ManagedCluster.StartAsync(configure: server =>
+        {
+            server.Settings["pgraft.zone"] = $"z{server.NodeId}";
+            managed.Add($"'127.0.0.1:{Number(HttpPort.Open(server))}'");
+        });
+        Keep(database.Servers);
+        await database.Servers[1].ExecuteAsync("SELECT pgraft_switchover()");
         var directory = await TestRun.NewDirectoryAsync("prom");
         var port = Ports.Next();
         var config = Path.Combine(directory, "prometheus.yml");
@@ -220,6 +228,8 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
             scrape_configs:
               - job_name: pgraft
                 static_configs: [{"{"} targets: [{targets}] {"}"}]
+              - job_name: pgraft-database
+                static_configs: [{"{"} targets: [{string.Join(", ", managed)}] {"}"}]
             """,
             TestContext.Current.CancellationToken);
         using var prometheus = Background.Start(
@@ -229,16 +239,19 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
 
         try
         {
-            await QueryUntilAsync(port, "count(up == 1)", "3");
-            await QueryUntilAsync(port, "sum(pgraft_is_leader)", "1");
+            await QueryUntilAsync(port, "count(up == 1)", "6");
+            await QueryUntilAsync(port, "sum(pgraft_is_leader)", "2");
             await QueryUntilAsync(
-                port, "max(pgraft_term)", Number((await _cluster[1].ScalarAsync<long>(
+                port, "max(pgraft_term{job='pgraft'})", Number((await _cluster[1].ScalarAsync<long>(
                     "SELECT pgraft_get_term()"))));
             await _cluster[1].PutAsync("seen/by", "prometheus");
             await QueryUntilAsync(port, "max(pgraft_kv_puts) > 0", "1");
             foreach (var (query, legend) in DashboardQueries())
             {
-                await ShowsAsync(port, query, legend);
+                bool isOfDatabase = query.Contains("pgraft_database_", StringComparison.Ordinal);
+                string job = isOfDatabase ? "pgraft-database" : "pgraft";
+                await ShowsAsync(
+                    port, query.Replace("$job", job, StringComparison.Ordinal), legend);
             }
         }
         catch (Exception e)
@@ -289,7 +302,7 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
                 && rows[0].GetProperty("value")[1].GetString() == expected);
     }
 
-    // As Grafana asks, with its variables filled in.
+    // As Grafana asks, with its interval filled in.
     private static (string Query, string Legend)[] DashboardQueries()
     {
         using var json = JsonDocument.Parse(File.ReadAllText(
@@ -300,8 +313,7 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
                 .SelectMany(p => p.GetProperty("targets").EnumerateArray())
                 .Select(t => (
                     t.GetProperty("expr").GetString()!
-                        .Replace("$__rate_interval", "10s", StringComparison.Ordinal)
-                        .Replace("$job", "pgraft", StringComparison.Ordinal),
+                        .Replace("$__rate_interval", "10s", StringComparison.Ordinal),
                     t.GetProperty("legendFormat").GetString()!)),
         ];
     }
