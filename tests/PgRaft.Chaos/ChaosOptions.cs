@@ -12,7 +12,8 @@ internal sealed record ChaosOptions
 {
     public const string Usage =
         "PgRaft.Chaos [--seconds N] [--seed N] [--nodes N] [--faults KIND,...] "
-        + "[--database async|sync|strict] [--pauses N] [--secure] [--keep-history] "
+        + "[--database async|sync|strict] [--pauses N] [--host-losses N] [--busy SECONDS] "
+        + "[--secure] [--keep-history] "
         + "[--stale-reads] [--blind-swaps] [--archive-hole] [--output DIRECTORY]";
 
     /// <summary>How long faults are injected, founding and final checks not counted.</summary>
@@ -45,6 +46,13 @@ internal sealed record ChaosOptions
     /// <summary>How often each change of a database's primary is measured, in place of faults; 0 =
     /// not at all.</summary>
     public int Pauses { get; init; }
+
+    /// <summary>The same for the loss of whole hosts.</summary>
+    public int HostLosses { get; init; }
+
+    /// <summary>For so many seconds a database has no fault but a busy machine; 0 = not at all.
+    /// </summary>
+    public int Busy { get; init; }
 
     /// <summary>Members authenticate, and speak TLS with certificates on both sides.</summary>
     public bool Secure { get; init; }
@@ -126,6 +134,8 @@ internal sealed record ChaosOptions
             "--faults" => this with { Faults = value.Split(',') },
             "--database" => this with { Database = Mode(value) },
             "--pauses" => this with { Pauses = Number(name, value, 1, 1000) },
+            "--host-losses" => this with { HostLosses = Number(name, value, 1, 1000) },
+            "--busy" => this with { Busy = Number(name, value, 1, 86_400) },
             "--output" => this with { Output = Path.GetFullPath(value) },
             _ => throw new ArgumentException($"unknown option {name}; {Usage}"),
         };

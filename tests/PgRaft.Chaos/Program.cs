@@ -17,6 +17,16 @@ try
         return await PauseRun.RunAsync(options.Pauses, options.Output, Console.WriteLine);
     }
 
+    if (options.HostLosses > 0)
+    {
+        return await HostLossRun.RunAsync(options.HostLosses, options.Output, Console.WriteLine);
+    }
+
+    if (options.Busy > 0)
+    {
+        return await BusyRun.RunAsync(options, Console.WriteLine);
+    }
+
     if (options.Database is not null)
     {
         return await DatabaseRun.RunAsync(options, Console.WriteLine);

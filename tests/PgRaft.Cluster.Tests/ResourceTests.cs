@@ -63,6 +63,19 @@ public sealed class ResourceTests : ServerTest, IClassFixture<SharedCluster>
         Assert.All(cluster.Servers, StaysSmall);
     }
 
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task The_workers_of_an_idle_managed_database_use_no_more()
+    {
+        var cluster = await ManagedCluster.StartAsync(hasDefaults: true);
+        Keep(cluster.Servers);
+        await Poll.UntilAsync(
+            "another leads", async () => await cluster.Servers[1].LeaderAsync() > 1);
+
+        await UsesLittleAsync(cluster.Servers, "managed");
+        Assert.All(cluster.Servers.Servers, StaysSmall);
+    }
+
     private static async Task UsesLittleAsync(TestCluster cluster, string what)
     {
         await cluster.LeaderAsync();

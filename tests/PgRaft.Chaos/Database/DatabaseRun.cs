@@ -50,7 +50,7 @@ internal sealed class DatabaseRun(
         await using var cluster = await ManagedCluster.StartAsync(
             options.Nodes, server => Configure(server, disks[server.NodeId - 1], archive),
             placeOf: network is null ? null : id => network.PlaceOf(id - 1),
-            walDiskOf: id => walDisks[id - 1]);
+            walDiskOf: id => walDisks[id - 1], hasDefaults: true);
         await cluster.Servers[1].ExecuteAsync(
             $"SELECT pgraft_configure_failover('{options.Database}')");
         var run = new DatabaseRun(

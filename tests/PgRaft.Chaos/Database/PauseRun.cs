@@ -25,8 +25,10 @@ internal sealed class PauseRun(
     public static async Task<int> RunAsync(int times, string output, Action<string> show)
     {
         // pg_rewind copies all of the primary's WAL, and each timeline leaves a file there.
-        await using var cluster = await ManagedCluster.StartAsync(configure: server =>
-            server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB");
+        await using var cluster = await ManagedCluster.StartAsync(
+            configure: server =>
+                server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB",
+            hasDefaults: true);
         await using var load = await InsertLoad.StartAsync(cluster);
         try
         {
@@ -41,10 +43,10 @@ internal sealed class PauseRun(
 
     private async Task<int> MeasureAllAsync()
     {
-        await MeasureAsync("all processes of the primary killed", KillAsync, new(4.5, 5.5));
+        await MeasureAsync("all processes of the primary killed", KillAsync, new(2.0, 2.5));
         await MeasureAsync("only its postmaster killed", KillPostmasterAsync, new(1.5, 2.5));
         Report("until its worker has ended", new TimeLimits(Longest: 1).Judge(_workerEnds));
-        await MeasureAsync("planned switchover", SwitchOverAsync, new(0.5, 1));
+        await MeasureAsync("planned switchover", SwitchOverAsync, new(0.3, 0.5));
         await MeasureAsync(
             "the Raft leader, another server, killed",
             primary => LoseLeaderAsync(primary, KillAsync), new(Longest: 1.5));
@@ -52,9 +54,6 @@ internal sealed class PauseRun(
             "the Raft leader, another server, frozen",
             primary => LoseLeaderAsync(primary, FreezeAsync), new(Longest: 1.5));
         Report("changes of roles in these two", ($"{_roleChanges}", _roleChanges == 0));
-        await (await cluster.SettledAsync()).ExecuteAsync(
-            "SELECT pgraft_configure_failover(failover_after => '1 s')");
-        await MeasureAsync("as the first, with failover_after = 1 s", KillAsync, new(2.5, 3.5));
         await MeasureOneStandbyAsync();
         return _missed == 0 ? 0 : 1;
     }
@@ -141,6 +140,9 @@ internal sealed class PauseRun(
             var primary = await cluster.PrimaryAsync();
             await primary.ExecuteAsync("SELECT pg_switch_wal(); CHECKPOINT");
             await cluster.FollowedAsync(primary);
+            await Poll.UntilAsync(
+                "another member leads",
+                () => primary.ScalarAsync<bool>("SELECT NOT pgraft_is_leader()"));
             long began = Stopwatch.GetTimestamp();
             var heal = await change(primary);
             await load.GoesOnAsync(200);

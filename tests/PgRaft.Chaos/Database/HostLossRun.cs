@@ -1,0 +1,154 @@
+// Measures how long clients wait when whole hosts are lost, with the defaults of a new cluster.
+//
+// A host is lost when its packets are dropped and its processes killed, so no connection is reset.
+// The clients are psql with the manual's connection string, a new one every 100 ms. The limits are
+// for an idle machine.
+// Threading: one task, beside the load. Failure: what does not happen in time throws.
+using System.Diagnostics;
+using PgRaft.Harness;
+
+namespace PgRaft.Chaos.Database;
+
+internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, InsertLoad load)
+{
+    private const string Timeouts =
+        "connect_timeout=2 tcp_user_timeout=1000 keepalives_idle=1 keepalives_interval=1";
+
+    private const string Quiet = "SELECT pgraft_configure_failover(failover_after => '500 ms')";
+    private const int ClientMs = 100;
+
+    /// <returns>0 when all limits are kept, else 1.</returns>
+    public static async Task<int> RunAsync(int times, string output, Action<string> show)
+    {
+        bool isMet = true;
+        void Report(string what, TimeLimits limits, IEnumerable<double> seconds)
+        {
+            var result = limits.Judge(seconds);
+            isMet &= result.IsMet;
+            show($"{what}: {result.Text}{(result.IsMet ? "" : ": MISSED")}");
+        }
+
+        await WithClusterAsync(3, null, output, async run =>
+        {
+            Report("the primary's host", new(2.0, 2.5), await run.MeasureAsync(times, PrimaryOf));
+            await (await run.SettledAsync()).ExecuteAsync(Quiet);
+            Report(
+                "the same with failover_after = 500 ms", new(0.8, 1.2),
+                await run.MeasureAsync(times, PrimaryOf, "tcp_user_timeout=300"));
+        });
+        await WithClusterAsync(5, "AABBC", output, async run => Report(
+            "of 2 + 2 + 1, the primary and each other server in turn", new(Longest: 5),
+            await run.MeasureAsync(
+                times, (primary, others, turn) => [primary, others[turn % others.Length]])));
+        return isMet ? 0 : 1;
+    }
+
+    /// <summary>Starts a managed database with defaults, each server on a host of its own.
+    /// </summary>
+    public static async Task<(HostNetwork, ManagedCluster)> StartAsync(int size, string? zones)
+    {
+        var (network, reason) = await HostNetwork.TryCreateAsync(size);
+        return network is null ? throw new InvalidOperationException(reason) : (
+            network,
+            await ManagedCluster.StartAsync(
+                size, placeOf: network.PlaceOf, hasDefaults: true, configure: server =>
+                {
+                    server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB";
+                    server.Settings["pgraft.zone"] = $"'{zones?[server.NodeId - 1]}'";
+                }));
+    }
+
+    private static TestServer[] PrimaryOf(TestServer primary, TestServer[] others, int turn) =>
+        [primary];
+
+    private static async Task WithClusterAsync(
+        int size, string? zones, string output, Func<HostLossRun, Task> measure)
+    {
+        var (network, cluster) = await StartAsync(size, zones);
+        await using (network)
+        await using (cluster)
+        {
+            try
+            {
+                await using var load = await InsertLoad.StartAsync(cluster);
+                await measure(new HostLossRun(network, cluster, load));
+                await load.StopAsync();
+                if (await load.LostOnAsync(await cluster.PrimaryAsync()) is [_, ..] lost)
+                {
+                    throw new InvalidOperationException($"{lost.Count} inserts were lost");
+                }
+            }
+            finally
+            {
+                cluster.SaveLogs(output);
+            }
+        }
+    }
+
+    // The primary does not lead, as a second after each change.
+    private async Task<TestServer> SettledAsync()
+    {
+        var primary = await cluster.SettledAsync(TimeSpan.FromMinutes(2));
+        await Poll.UntilAsync("the database is healthy", () => primary.ScalarAsync<bool>(
+            "SELECT state = 'healthy' AND NOT pgraft_is_leader() FROM pgraft.database"));
+        return primary;
+    }
+
+    private async Task<List<double>> MeasureAsync(
+        int times, Func<TestServer, TestServer[], int, TestServer[]> choose, string options = "")
+    {
+        var pauses = new List<double>();
+        for (int turn = 0; turn < times; turn++)
+        {
+            await (await SettledAsync()).ExecuteAsync("SELECT pg_switch_wal(); CHECKPOINT");
+            var primary = await SettledAsync();
+            var lost = choose(primary, [.. cluster.Servers.Servers.Where(s => s != primary)], turn);
+            await load.GoesOnAsync();
+            await Task.WhenAll(lost.Select(s => FilterAsync(s, "DROP")));
+            long began = Stopwatch.GetTimestamp();
+            var killed = Task.WhenAll(lost.Select(s => s.KillAsync()));
+            long ended = await FirstInsertAsync(options);
+            pauses.Add(Stopwatch.GetElapsedTime(began, ended).TotalSeconds);
+            await killed;
+            await Task.WhenAll(lost.Select(s => FilterAsync(s, "ACCEPT")));
+            await Task.WhenAll(lost.Select(s => s.StartAsync()));
+        }
+
+        return pauses;
+    }
+
+    private Task<string> FilterAsync(TestServer server, string policy) => network.RunOnAsync(
+        server.NodeId,
+        $"printf '*filter\\n:INPUT {policy}\\n:OUTPUT {policy}\\nCOMMIT\\n' | iptables-restore");
+
+    // When it was acknowledged.
+    private async Task<long> FirstInsertAsync(string options)
+    {
+        var servers = cluster.Servers.Servers;
+        string connection = $"host={string.Join(',', servers.Select(s => s.Place.Address))} "
+            + $"port={string.Join(',', servers.Select(s => s.Port))} user={TestRun.SuperUser} "
+            + $"dbname=postgres target_session_attrs=read-write {Timeouts} {options}";
+        var first = new TaskCompletionSource<long>();
+        var clients = new List<Task>();
+        using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(ClientMs));
+        while (!first.Task.IsCompleted && clients.Count * ClientMs < 20_000)
+        {
+            clients.Add(InsertAsync(connection, first));
+            await pace.WaitForNextTickAsync();
+        }
+
+        await Task.WhenAll(clients);
+        return first.Task.IsCompleted ? await first.Task : throw new TimeoutException("no insert");
+    }
+
+    private static async Task InsertAsync(string connection, TaskCompletionSource<long> first)
+    {
+        var result = await Command.TryRunAsync(
+            Path.Combine(TestRun.BinDirectory, "psql"), "-X", "-c", "INSERT INTO probe VALUES (1)",
+            connection);
+        if (result.Status == 0)
+        {
+            first.TrySetResult(Stopwatch.GetTimestamp());
+        }
+    }
+}
