@@ -28,6 +28,7 @@ public sealed class ClusterTests
     [Theory]
     [InlineData(3, 1)]
     [InlineData(5, 2)]
+    [Trait("Category", "slow")]
     public async Task Survives_the_loss_of_a_minority(int size, int lost)
     {
         await using var cluster = await TestCluster.FoundAsync(size);

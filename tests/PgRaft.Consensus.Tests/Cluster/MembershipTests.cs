@@ -375,6 +375,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Category", "slow")]
     public async Task An_address_that_works_at_once_costs_no_lease()
     {
         // Long enough that a busy machine does not end a lease by itself.
@@ -406,6 +407,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Category", "slow")]
     public async Task A_change_is_refused_while_the_last_one_is_not_committed()
     {
         await using var network = new FaultyNetwork();
