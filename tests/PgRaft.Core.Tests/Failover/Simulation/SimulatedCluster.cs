@@ -29,7 +29,7 @@ internal sealed class SimulatedCluster
         Settle();
 
         // Longer permits than the new rules allow have to end first.
-        MakeLeader(Raft.Leader!.Node);
+        MakeLeader(Raft.Leader?.Node ?? this[size]);
         Raft.Leader!.Machine!.Permits.LimitMs =
             Math.Min(Permits.LongestMs, failoverAfterMs * 3 / 4);
         Run(Permits.LongestMs);
