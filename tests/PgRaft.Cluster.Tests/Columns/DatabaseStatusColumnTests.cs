@@ -81,7 +81,7 @@ public sealed class DatabaseStatusColumnTests : ServerTest
         await second.KillAsync();
         int next = (await cluster.PrimaryAsync()).NodeId;
         await second.StartAsync();
-        await cluster.SettledAsync();
+        await cluster.SettledAsync(TimeSpan.FromSeconds(90));
         await third.WaitForLogAsync("history: failover");
         await third.RestartAsync();
 

@@ -20,7 +20,7 @@ public sealed class ReferenceTests : ServerTest
 
     // Arguments as one would call with them; columns where the function returns rows of them.
     private const string FunctionRows = """
-        SELECT format('%s(%s)', p.oid::regproc,
+        SELECT format('%s(%s)', replace(p.oid::regproc::text, 'public.', ''),
                 CASE WHEN 'o' = ANY (p.proargmodes) THEN
                     coalesce((SELECT string_agg(a.name || ' ' || format_type(a.type, NULL), ', '
                             ORDER BY a.place)
