@@ -97,7 +97,7 @@ public sealed class MixedClusterTests : ServerTest
         await back.StartAsync();
         await back.WaitForStateAsync("ERROR");
         await back.WaitForLogAsync(
-            "log entry \\d+ has version 4, but this pgraft reads only versions up to 3");
+            "log entry \\d+ has version 5, but this pgraft reads only versions up to 4");
         await MoveAsync(back, Releases.Next);
         await cluster.AgreedStateAsync();
     }
@@ -117,8 +117,8 @@ public sealed class MixedClusterTests : ServerTest
                 + $"SELECT pgraft_add_node(2, '127.0.0.1', {old.RaftPort})"));
 
         Assert.Equal("55000", error.SqlState);
-        const string Why = "node 2 \\(pgraft 1.2\\) reads data up to version 3, "
-            + "but node 1 \\(pgraft 1.3\\) has version 4";
+        const string Why = "node 2 \\(pgraft 1.2\\) reads data up to version 4, "
+            + "but node 1 \\(pgraft 1.3\\) has version 5";
         Assert.Matches(Why, error.Detail);
         Assert.Matches($"node 1 is refused, connecting from .*{Why}", old.Log());
         Assert.Equal(1L, await cluster[1].ScalarAsync<long>("SELECT count(*) FROM pgraft.nodes"));
@@ -205,7 +205,7 @@ public sealed class MixedClusterTests : ServerTest
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{id}|True|{(isOld ? Releases.NowVersion : Releases.NextVersion)}|{protocol}|"
-                + $"{(isOld ? 3 : 4)}");
+                + $"{(isOld ? 4 : 5)}");
     }
 
     private static Task<IReadOnlyList<string>> FindingsAsync(TestServer server, string name)
