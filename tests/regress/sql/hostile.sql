@@ -74,6 +74,8 @@ SELECT pgraft_kv_put('good', 'value'), pg_backend_pid() = :pid AS same_backend;
 -- A core that fails takes its worker along, and nothing else.
 SELECT pgraft_kv_put('fail', 'value');
 SELECT test.poll($$test.outcome('SELECT pgraft_get_term()') = '57P03'$$) AS gone;
+-- The failure is published before the worker ends and its connections close.
+SELECT test.poll($$test.outcome('SELECT pgraft_kv_put(''good'', ''value'')') = '57P03'$$) AS closed;
 SELECT pgraft_get_worker_state();
 SELECT pgraft_kv_put('good', 'value');
 SELECT pgraft_is_leader(), pgraft_get_leader();
