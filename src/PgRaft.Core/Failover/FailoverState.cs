@@ -135,6 +135,9 @@ public sealed record FailoverState
     /// election is over by then.</summary>
     public int WithoutLeaderMs => Math.Max(FailoverAfterMs, 3000);
 
+    /// <summary>Whether no change of the primary is under way.</summary>
+    public bool IsSteady => Phase == EpochPhase.Running && Successor == 0;
+
     /// <summary>As many standbys as members may fail: one of them is left with each commit.
     /// </summary>
     public static int StandbysFor(int members) => Math.Max(1, (members - 1) / 2);

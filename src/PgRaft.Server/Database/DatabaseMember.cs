@@ -203,7 +203,7 @@ internal sealed class DatabaseMember(
             }
 
             Volatile.Write(ref _answeredMs, database.NowMs);
-            if (_seenState is { Phase: EpochPhase.Running, Successor: 0 } && !input.Server.IsEnding
+            if (_seenState is { IsSteady: true } && !input.Server.IsEnding
                 && _checks.Begin(answer.Members ?? [], input.Server, database.NowMs))
             {
                 await database.CheckUpstreamsAsync().ConfigureAwait(false);

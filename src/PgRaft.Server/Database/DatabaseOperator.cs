@@ -162,7 +162,7 @@ internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
                 return;
             }
 
-            if (wantedId != 0 && state is { Phase: EpochPhase.Running, Successor: 0 }
+            if (wantedId != 0 && state is { IsSteady: true }
                 && state.Revision > before.Revision + 1)
             {
                 throw new PgraftException(

@@ -93,8 +93,8 @@ internal readonly record struct EventLog(
     private FailoverState WithChangeOfPrimary(
         FailoverState before, FailoverState next, LeaderOrder order)
     {
-        bool wasStable = before is { Phase: EpochPhase.Running, Successor: 0 };
-        if (wasStable == (next is { Phase: EpochPhase.Running, Successor: 0 })
+        bool wasStable = before.IsSteady;
+        if (wasStable == next.IsSteady
             && (wasStable || (before.Epoch, before.Phase) == (next.Epoch, next.Phase)))
         {
             return next;

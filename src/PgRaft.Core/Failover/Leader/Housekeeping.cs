@@ -19,7 +19,7 @@ internal static class Housekeeping
 
         // A change would begin the time for reports again.
         if (cluster.DataVersion < DataVersions.WithFailoverSections
-            || state is not { Phase: EpochPhase.Running, Successor: 0 })
+            || !state.IsSteady)
         {
             return null;
         }

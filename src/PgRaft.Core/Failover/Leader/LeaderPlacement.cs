@@ -23,7 +23,7 @@ internal sealed class LeaderPlacement(int selfId)
     {
         if (state.Primary != selfId || (_isChosen && !_hasNewPrimary) || seen.IsPaused
             || seen.Members.Count < 3
-            || state is not { Phase: EpochPhase.Running, Successor: 0, Quorums.Count: 1 }
+            || state is not { IsSteady: true, Quorums.Count: 1 }
             || seen.NowMs < Math.Max(_notBeforeMs, stateSinceMs + SettleMs))
         {
             return 0;

@@ -20,7 +20,7 @@ public readonly struct OperatorOrders(
     /// <returns>No proposal if that server is the primary.</returns>
     public LeaderOrder SwitchOver(int targetId)
     {
-        if (state.Phase != EpochPhase.Running || state.Successor != 0)
+        if (!state.IsSteady)
         {
             throw new PgraftException(
                 StatusCode.WrongState, "a change of the primary is already in progress");
