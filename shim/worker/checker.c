@@ -12,7 +12,6 @@
  */
 #include "worker/worker.h"
 
-#include "postmaster/bgworker.h"
 #include "sql/sql.h"
 #include "tcop/tcopprot.h"
 
@@ -22,7 +21,7 @@ void
 pgraft_start_checker(void)
 {
 	static BackgroundWorkerHandle *last = NULL;
-	BackgroundWorker worker = {0};
+	BackgroundWorker worker;
 	pid_t		pid;
 
 	/* One that waits for a name server must not be joined by more. */
@@ -31,13 +30,7 @@ pgraft_start_checker(void)
 	if (last != NULL)
 		pfree(last);
 	last = NULL;
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
-	worker.bgw_start_time = BgWorkerStart_PostmasterStart;
-	worker.bgw_restart_time = BGW_NEVER_RESTART;
-	strlcpy(worker.bgw_library_name, "pgraft", sizeof(worker.bgw_library_name));
-	strlcpy(worker.bgw_function_name, "pgraft_checker_main", sizeof(worker.bgw_function_name));
-	strlcpy(worker.bgw_name, "pgraft connection check", sizeof(worker.bgw_name));
-	strlcpy(worker.bgw_type, "pgraft connection check", sizeof(worker.bgw_type));
+	worker = pgraft_describe_worker("pgraft connection check", "pgraft_checker_main", BGW_NEVER_RESTART);
 	(void) RegisterDynamicBackgroundWorker(&worker, &last);
 }
 

@@ -27,7 +27,6 @@
 #include <unistd.h>
 
 #include "pgstat.h"
-#include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
@@ -59,20 +58,28 @@ static bool is_orphan = false;
 /* The server is about to become a standby. */
 static bool is_leaving = false;
 
-void
-pgraft_register_worker(void)
+/* It also runs while PostgreSQL recovers, or is a standby: the member votes then. */
+BackgroundWorker
+pgraft_describe_worker(const char *name, const char *function, int restart_seconds)
 {
 	BackgroundWorker worker = {0};
 
 	worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
-
-	/* The member votes while PostgreSQL recovers, or is a standby. */
 	worker.bgw_start_time = BgWorkerStart_PostmasterStart;
-	worker.bgw_restart_time = RESTART_SECONDS;
+	worker.bgw_restart_time = restart_seconds;
 	strlcpy(worker.bgw_library_name, "pgraft", sizeof(worker.bgw_library_name));
-	strlcpy(worker.bgw_function_name, "pgraft_worker_main", sizeof(worker.bgw_function_name));
-	strlcpy(worker.bgw_name, "pgraft cluster worker", sizeof(worker.bgw_name));
-	strlcpy(worker.bgw_type, "pgraft cluster worker", sizeof(worker.bgw_type));
+	strlcpy(worker.bgw_function_name, function, sizeof(worker.bgw_function_name));
+	strlcpy(worker.bgw_name, name, sizeof(worker.bgw_name));
+	strlcpy(worker.bgw_type, name, sizeof(worker.bgw_type));
+	return worker;
+}
+
+void
+pgraft_register_worker(void)
+{
+	BackgroundWorker worker = pgraft_describe_worker("pgraft cluster worker", "pgraft_worker_main",
+													 RESTART_SECONDS);
+
 	pgraft_check_worker_slots();
 	RegisterBackgroundWorker(&worker);
 }

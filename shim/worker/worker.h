@@ -9,12 +9,15 @@
 
 #include "replication/replication.h"
 
+#include "postmaster/bgworker.h"
+
 /* ---- checker.c ---- */
 
 extern void pgraft_start_checker(void);
 
 /* ---- worker.c ---- */
 
+extern BackgroundWorker pgraft_describe_worker(const char *name, const char *function, int restart_seconds);
 extern void pgraft_register_worker(void);
 extern PGDLLEXPORT void pgraft_worker_main(Datum arg);
 
