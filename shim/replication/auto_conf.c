@@ -127,6 +127,24 @@ replace_settings(const PgraftSetting *settings, int count, bool *has_changed)
 }
 
 /*
+ * The role that was written last, whether or not a reload has read it; 0 = none.
+ */
+uint64
+pgraft_written_role(void)
+{
+	const char *start = "\npgraft.role = '";
+	const char *line;
+	StringInfoData text;
+	uint64		role;
+
+	initStringInfo(&text);
+	line = read_file(AUTO_CONF, &text) ? strstr(text.data, start) : NULL;
+	role = line == NULL ? 0 : pgraft_pack_role(line + strlen(start));
+	pfree(text.data);
+	return role;
+}
+
+/*
  * Gives the settings these values, or none where the value is NULL.  Whoever calls
  * this asks the postmaster to read the file if it has changed.
  */

@@ -41,6 +41,7 @@ typedef struct PgraftSetting
 	const char *value;			/* NULL = none */
 } PgraftSetting;
 
+extern uint64 pgraft_written_role(void);
 extern bool pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed);
 
 /* ---- primary_wal.c ---- */

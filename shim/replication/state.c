@@ -49,12 +49,18 @@ pgraft_assign_role(const char *newval, void *extra)
 	}
 }
 
-/* In new shared memory, before there is a startup process, which inherits the setting. */
+/*
+ * In new shared memory, before there is a startup process, which inherits the setting.
+ * After a crash that may be of an epoch which the member has left, if reloads have failed.
+ */
 void
 pgraft_role_init(PgraftGate *gate)
 {
-	pg_atomic_init_u64(&gate->role, pgraft_pack_role(pgraft_role));
-	pg_atomic_init_u64(&gate->ordered_role, 0);
+	uint64		role = pgraft_pack_role(pgraft_role);
+	uint64		written = pgraft_written_role();
+
+	pg_atomic_init_u64(&gate->role, role);
+	pg_atomic_init_u64(&gate->ordered_role, written == role ? 0 : written);
 	gate->startup = NULL;
 	gate->torn_at = InvalidXLogRecPtr;
 }

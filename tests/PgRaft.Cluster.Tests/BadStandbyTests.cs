@@ -46,6 +46,11 @@ public sealed class BadStandbyTests : ServerTest
             "mistyped" => "a configuration file has an error",
             _ => "startup process",
         });
+        if (fault == "mistyped")
+        {
+            await using var leader = await Freezer.ServerAsync(good);
+            await CrashLeavesItsPromiseAsync(bad);
+        }
     }
 
     // Its startup process still looks as if it waited for WAL.
@@ -157,6 +162,17 @@ public sealed class BadStandbyTests : ServerTest
         await using var frozen = await Freezer.ProcessesAsync(senders);
 
         Assert.Equal(writer, (await cluster.PrimaryAsync()).NodeId);
+    }
+
+    // Its postmaster still has the old primary's connection string, and no leader tells it better.
+    private static async Task CrashLeavesItsPromiseAsync(TestServer standby)
+    {
+        int known = standby.Log().Length;
+        ServerProcesses.Kill(standby.WorkerPid);
+
+        await Poll.UntilAsync("its first WAL receiver is refused", () => standby.Log()[known..]
+            .Split("reinitializing") is [_, var after]
+            && after.Contains("a primary that this server has left", StringComparison.Ordinal));
     }
 
     private static Task<string> NoteAsync(
