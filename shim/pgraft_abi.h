@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			11u
+#define PGRAFT_ABI_VERSION			12u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -297,7 +297,8 @@ typedef enum PgraftReach
 	PGRAFT_REACH_COMPLETE = 0,
 	PGRAFT_REACH_PARTIAL = 1,	/* it could follow, but something is missing */
 	PGRAFT_REACH_REFUSED = 2,
-	PGRAFT_REACH_NONE = 3		/* nothing answers */
+	PGRAFT_REACH_NONE = 3,		/* nothing answers */
+	PGRAFT_REACH_HIGHER_LIMITS = 4	/* its WAL could not be replayed here */
 } PgraftReach;
 
 /* How a server becomes a standby. */

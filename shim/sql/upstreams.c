@@ -317,7 +317,7 @@ try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *f
 		};
 	count = error != NULL ? 1 : check_in_session(libpq, node_id, findings, &higher_limits);
 	if (higher_limits != NULL)
-		add_result(results, node_id, PGRAFT_REACH_REFUSED, psprintf("it has lower limits than %s", higher_limits));
+		add_result(results, node_id, PGRAFT_REACH_HIGHER_LIMITS, psprintf("it has lower limits than %s", higher_limits));
 	else
 		add_result(results, node_id, count == 0 ? PGRAFT_REACH_COMPLETE : PGRAFT_REACH_PARTIAL,
 				   count == 0 ? "" : findings[0].text);

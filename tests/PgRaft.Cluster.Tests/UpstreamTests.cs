@@ -50,15 +50,12 @@ public sealed class UpstreamTests : ServerTest
     [Trait("Category", "slow")]
     public async Task Limits_that_are_lower_than_those_of_another_server_are_found()
     {
-        var cluster = await ManagedCluster.StartAsync(configure: server =>
-        {
-            if (server.NodeId == 2)
-            {
-                server.Settings["max_connections"] = "201";
-                server.Settings["max_prepared_transactions"] = "77";
-            }
-        });
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
+        cluster.Servers[2].Settings["max_connections"] = "201";
+        cluster.Servers[2].Settings["max_prepared_transactions"] = "77";
+
+        await cluster.Servers[2].RestartAsync();
 
         await FoundAsync(
             cluster.Servers[1],
@@ -66,6 +63,8 @@ public sealed class UpstreamTests : ServerTest
                 + "max_prepared_transactions = 77$");
 
         Assert.Empty(await cluster.Servers[2].RowsAsync(Finding));
+        await Poll.UntilAsync("the leader knows it", () => cluster.Servers[1].ScalarAsync<bool>(
+            "SELECT count(*) = 1 FROM pgraft.cluster WHERE node_id = 2 AND note ~ 'lower limits'"));
     }
 
     [Fact]

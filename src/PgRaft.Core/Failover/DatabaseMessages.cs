@@ -136,6 +136,10 @@ public sealed record DatabaseReport
     /// <summary>What it has found when it last connected to the others.</summary>
     public UpstreamCheck[]? Checks { get; init; }
 
+    /// <summary>It is to follow the primary, has no connection to it, and nothing has answered its
+    /// last check there.</summary>
+    public bool HasLostPrimary { get; init; }
+
     /// <summary>An operator has had it hand Raft leadership to the present leader.</summary>
     public bool HasChosenLeader { get; init; }
 }
@@ -150,11 +154,14 @@ public enum Reach
     /// <summary>It could follow it, but not be rewound or copied.</summary>
     Partial = 1,
 
-    /// <summary>The server does not admit it as a standby, or has higher limits.</summary>
+    /// <summary>The server does not admit it as a standby.</summary>
     Refused = 2,
 
     /// <summary>Nothing answers.</summary>
     None = 3,
+
+    /// <summary>The server has higher limits, so it could not replay its WAL.</summary>
+    HigherLimits = 4,
 }
 
 /// <summary>What a member has found when it connected to another's server.</summary>
@@ -166,7 +173,7 @@ public sealed record UpstreamCheck(int NodeId, Reach Reach, int Times, string? F
 {
     /// <summary>Whether it could not follow. Once may be a restart, or a busy moment.</summary>
     [JsonIgnore]
-    public bool HasFailed => Reach >= Reach.Refused && Times > 1;
+    public bool HasFailed => Reach == Reach.HigherLimits || (Reach >= Reach.Refused && Times > 1);
 }
 
 /// <summary>The leader's answer.</summary>

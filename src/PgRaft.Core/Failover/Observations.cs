@@ -64,6 +64,10 @@ public sealed record MemberObservation
     /// nothing is begun that needs it.</summary>
     public bool IsUnknown { get; init; }
 
+    /// <summary>It is the primary, and its server is known to be gone: it counts as silent.
+    /// </summary>
+    public bool IsDown { get; init; }
+
     /// <summary>Why it would take long to become a primary that others follow; null = no reason.
     /// </summary>
     public string? Unfit { get; init; }
@@ -106,9 +110,13 @@ public sealed record LeaderObservations(
     PrimaryObservation? Primary = null, long ReportDeadlineMs = 0, bool IsPaused = false,
     long RestartDeadlineMs = 0)
 {
+    /// <summary>Whether a member of release 1.1 may lead next. It would register a primary without
+    /// regard to permits.</summary>
+    public bool HasOldMembers { get; init; }
+
     /// <summary>Whether a member has not been silent for too long.</summary>
     public bool Hears(FailoverState state, MemberObservation member) =>
-        NowMs - member.HeardMs <= state.FailoverAfterMs;
+        !member.IsDown && NowMs - member.HeardMs <= state.FailoverAfterMs;
 }
 
 /// <summary>A member's own server.</summary>

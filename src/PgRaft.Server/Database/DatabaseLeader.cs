@@ -16,8 +16,6 @@ namespace PgRaft.Server.Database;
 internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger logger)
     : IAsyncDisposable
 {
-    private const int TickMs = 50;
-
     // What the database survives is worked out at most so often.
     private const int StatusMs = 200;
 
@@ -278,6 +276,14 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
         }
     }
 
+    private int PauseMs()
+    {
+        lock (_gate)
+        {
+            return _leader!.PauseMs(NowMs);
+        }
+    }
+
     private async Task DecideWhileLeadingAsync(long term)
     {
         while (!_stopping.IsCancellationRequested
@@ -285,7 +291,7 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
         {
             try
             {
-                await _alarm.WaitAsync(TickMs, _stopping.Token).ConfigureAwait(false);
+                await _alarm.WaitAsync(PauseMs(), _stopping.Token).ConfigureAwait(false);
                 await DecideAsync(term).ConfigureAwait(false);
             }
             catch (OperationCanceledException)

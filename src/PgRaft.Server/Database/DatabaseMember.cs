@@ -78,8 +78,11 @@ internal sealed class DatabaseMember(
     }
 
     /// <summary>What a process has found that tried the <see cref="Upstreams"/>.</summary>
-    public void OnChecked(IEnumerable<(int NodeId, Reach Reach, string? Text)> found) =>
+    public void OnChecked(IEnumerable<(int NodeId, Reach Reach, string? Text)> found)
+    {
         _checks.OnResults(found, database.NowMs);
+        _alarm.Ring();
+    }
 
     /// <summary>Before the server stops: lets the others know, and waits until one of them need not
     /// wait for this server any more.</summary>

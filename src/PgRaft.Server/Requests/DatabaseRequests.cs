@@ -85,7 +85,8 @@ internal sealed class DatabaseRequests(
         for (int i = 0; i < count; i++)
         {
             found.Add((
-                arguments.ReadInt32(), (Reach)Math.Clamp(arguments.ReadInt32(), 0, (int)Reach.None),
+                arguments.ReadInt32(),
+                (Reach)Math.Clamp(arguments.ReadInt32(), 0, (int)Reach.HigherLimits),
                 arguments.ReadNullableText()));
         }
 

@@ -43,7 +43,7 @@ internal sealed class PauseRun(
 
     private async Task<int> MeasureAllAsync()
     {
-        await MeasureAsync("all processes of the primary killed", KillAsync, new(2.0, 2.5));
+        await MeasureAsync("all processes of the primary killed", KillAsync, new(1.5, 2.0));
         await MeasureAsync("only its postmaster killed", KillPostmasterAsync, new(1.5, 2.5));
         Report("until its worker has ended", new TimeLimits(Longest: 1).Judge(_workerEnds));
         await MeasureAsync("planned switchover", SwitchOverAsync, new(0.3, 0.5));

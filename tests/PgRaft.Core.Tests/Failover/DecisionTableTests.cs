@@ -64,16 +64,18 @@ public sealed class DecisionTableTests
         ["running: a standby has begun or ceased to follow the primary"] = Of(Running, Well, 1, 2),
         ["running: enough standbys of the new quorum have all commits of the older quorums"] = Of(
             Running with { Quorums = [new SyncQuorum(1, 0), Running.Quorums[^1]] }, Well, 1, 2, 3),
-        ["vacant: the last primary has not reported, and its permit may still be valid"]
-            = Of(Vacant, null, Now + 1000, 2, 3),
+        ["vacant: in `async`, the last primary has not reported, and its permit may still be valid"]
+            = Of(Vacant with { Mode = SyncMode.Async }, null, Now + 1000, 2, 3),
         ["vacant: the servers that have reported may lack acknowledged commits"]
             = Of(Vacant, null, 2),
         ["vacant: a server whose report is needed has restarted since"] = LeaderDecision.Next(
             Vacant,
             new LeaderObservations(
                 Now, 0, [new() { NodeId = 2, HeardMs = Now, HasWithdrawn = true }])).Step,
-        ["vacant: no permit is valid, and a server that has reported has all acknowledged "
-            + "commits"] = Of(Vacant, null, 2, 3),
+        ["vacant: the last primary can commit no more, and a server that has reported has all "
+            + "acknowledged commits"] = Of(Vacant, null, Now + 1000, 2, 3),
+        ["promoting: the last primary has not reported, and its permit may still be valid"]
+            = Of(Promoting, null, Now + 1000, 2, 3),
         ["promoting: the appointed server is silent for `failover_after`"]
             = Of(Promoting, null, 1, 3),
         ["promoting: the appointed server cannot take over, and another has all acknowledged "

@@ -37,6 +37,8 @@ internal sealed class Decisions
 
     public FailoverState State { get; }
 
+    private int PermitsEndMs => _world.PermitsEnd > 0 ? NowMs + 1 : NowMs;
+
     /// <summary>The same as bits: whose quorum, and of whom.</summary>
     public static WorldQuorum BitsOf(SyncQuorum? quorum) => quorum is null
         ? new WorldQuorum(World.Nobody, 0, 0)
@@ -50,6 +52,11 @@ internal sealed class Decisions
         _without == Rule.RegisteredTimeline
             ? _servers[i] with { History = State.History }
             : _servers[i]);
+
+    public bool MayRegister() => _without == Rule.RegisteredAfterPermits
+        || LeaderDecision.ArePermitsOver(State, new LeaderObservations(
+            NowMs, PermitsEndMs,
+            [.. Enumerable.Range(0, World.Size).Select(i => MemberAt(i, false, false))]));
 
     public MemberStep MemberStep(int i) => _without switch
     {
@@ -90,8 +97,7 @@ internal sealed class Decisions
                     .Select(i => MemberAt(
                         i, _world.IsLost(i) || (silent >> i & 1) != 0, i == preferred))
                     .ToArray();
-                int permitsEndMs = _world.PermitsEnd > 0 ? NowMs + 1 : NowMs;
-                var seen = new LeaderObservations(NowMs, permitsEndMs, members);
+                var seen = new LeaderObservations(NowMs, PermitsEndMs, members);
                 actions.Add(LeaderDecision.Next(state, seen));
                 actions.Add(LeaderDecision.Next(
                     state with { Successor = IdOf(preferred) }, seen));

@@ -12,6 +12,7 @@ public sealed class FailoverRuleTests
     [InlineData(Rule.CountedFromAsking)]
     [InlineData(Rule.PermitsOfOtherLeaders)]
     [InlineData(Rule.OwnPermits)]
+    [InlineData(Rule.RegisteredAfterPermits)]
     [InlineData(Rule.NoOldPermit)]
     [InlineData(Rule.RegisteredTimeline, 1, 1)]
     [InlineData(Rule.SecondLook)]

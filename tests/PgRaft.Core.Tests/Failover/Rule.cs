@@ -19,6 +19,9 @@ internal enum Rule
     /// <summary>A leader waits for the permits that it has granted.</summary>
     OwnPermits,
 
+    /// <summary>A primary that was appointed meanwhile is registered after their end.</summary>
+    RegisteredAfterPermits,
+
     /// <summary>A member refuses a permit of an older epoch than it knows.</summary>
     NoOldPermit,
 

@@ -94,6 +94,8 @@ internal sealed class Search(Bounds bounds, Rule without = Rule.None)
             : new Finding("no way leads to a primary that writes", [.. WayTo(stuck)], stuck);
     }
 
+    public static UInt128 HashOf(in World world) => XxHash128.HashToUInt128(BytesOf(world));
+
     // The bounds end some ways.
     private bool HasRoom(World world) => world.Epoch < bounds.Epochs
         && Enumerable.Range(0, World.Size).All(i => world.Servers[i].Wal.Length < bounds.Wal);
@@ -163,8 +165,6 @@ internal sealed class Search(Bounds bounds, Rule without = Rule.None)
         _parents.Add(parent);
         return true;
     }
-
-    private static UInt128 HashOf(in World world) => XxHash128.HashToUInt128(BytesOf(world));
 
     private static ReadOnlySpan<byte> BytesOf(in World world) =>
         MemoryMarshal.AsBytes(MemoryMarshal.CreateReadOnlySpan(in world, 1));

@@ -3,6 +3,7 @@
 //
 // Threading: one instance a search. Failure: none.
 using System.Numerics;
+using System.Runtime.InteropServices;
 using PgRaft.Core.Failover;
 
 namespace PgRaft.Core.Tests.Failover;
@@ -61,6 +62,7 @@ internal sealed class Steps(Bounds bounds, Rule without)
 {
     private const int PermitTicks = 1;
     private readonly List<Step> _found = [];
+    private readonly Dictionary<UInt128, LeaderAction[]> _leaderActions = [];
 
     /// <summary>All that can happen next; the list is used again by the next call.</summary>
     public IReadOnlyList<Step> After(in World world)
@@ -120,9 +122,31 @@ internal sealed class Steps(Bounds bounds, Rule without)
         Add(world, "another Raft leader is elected");
     }
 
+    // Most situations differ only in what the leader cannot see.
+    private LeaderAction[] LeaderActions(World world)
+    {
+        world.Answers = default;
+        world.Answered = world.Commits = world.Restarts = world.PromotionsByHand = 0;
+        for (int i = 0; i < World.Size; i++)
+        {
+            ref var server = ref world.Servers[i];
+            server.Permit = server.LatePermit = server.LateEpoch = server.IsConnected = 0;
+            server.Commit = server.Confirmed = server.IsReplicated = 0;
+            if (i != world.Primary)
+            {
+                server.Standbys = server.Needed = server.IsPrimary = 0;
+                server.Wal.Records = default;
+            }
+        }
+
+        ref var actions = ref CollectionsMarshal.GetValueRefOrAddDefault(
+            _leaderActions, Search.HashOf(world), out _);
+        return actions ??= [.. new Decisions(world, without, bounds).LeaderActions()];
+    }
+
     private void Lead(in World world, Decisions decisions)
     {
-        foreach (var action in decisions.LeaderActions())
+        foreach (var action in LeaderActions(world))
         {
             var state = decisions.State;
             var next = world;
@@ -282,7 +306,8 @@ internal sealed class Steps(Bounds bounds, Rule without)
                 next.Servers[i].Epoch = world.Epoch;
                 Add(next, "{0} promotes itself", i);
                 break;
-            case MemberStep.Register when world.QuorumCount < World.MostQuorums:
+            case MemberStep.Register
+                when world.QuorumCount < World.MostQuorums && decisions.MayRegister():
                 Register(ref next, i, decisions.State);
                 Add(next, "{0} registers its timeline", i);
                 break;

@@ -38,9 +38,9 @@ internal readonly record struct EventLog(
                 + RulesOf(next), order);
         }
 
-        if (RulesOf(before) != RulesOf(next))
+        if (RulesOf(next) is var rules && rules != RulesOf(before))
         {
-            next = Add(next, EventKind.Rules, RulesOf(next), order);
+            next = Add(next, EventKind.Rules, rules, order);
         }
 
         if (before.PausedUntilMs != next.PausedUntilMs)

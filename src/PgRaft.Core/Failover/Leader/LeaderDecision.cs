@@ -3,8 +3,8 @@
 //
 //   epoch      situation                                               the leader
 //   running    primary without a permit for failover_after, its disk   ends the epoch
-//              hangs as long, or its server ends; the members that
-//              are heard can replace it
+//              hangs as long, or its server ends or is gone; the
+//              members that are heard can replace it
 //              primary has restarted                                   ends the epoch
 //              primary has a problem, and a standby has none           has it hand over
 //              strict: too few standbys get its WAL, and they reach    ends the epoch
@@ -13,7 +13,7 @@
 //              standbys were lost or have come                         sets another quorum
 //              a new quorum has all the WAL that older ones had        drops the older ones
 //   vacant     permits may exist, and the last primary has not         waits
-//              reported
+//              reported; it is heard, or commits without standbys
 //              somebody who is heard has not reported yet              waits for a moment
 //              the reports of those who have no more WAL than the      waits
 //              best one do not cover acknowledged commits
@@ -23,6 +23,8 @@
 //   promoting  the appointed server is silent for failover_after,      ends the epoch
 //              or has withdrawn its report
 //              it has turned out unfit, and a fit one has all commits  ends the epoch
+//              permits may exist, and the last primary has not         waits to register the
+//              reported                                                new one
 //
 // Threading: pure. Failure: none.
 namespace PgRaft.Core.Failover;
@@ -72,6 +74,8 @@ public static class LeaderDecision
     /// <summary>The reason for the end of an epoch in a switchover.</summary>
     public const string HandedOver = "the primary has handed over";
 
+    private const string PermitMayBeValid = "the last primary's permit may still be valid";
+
     // Less is replayed in a moment.
     private const long NotableBacklogBytes = 16L << 20;
 
@@ -89,6 +93,12 @@ public static class LeaderDecision
     public static bool MayWrite(FailoverState state, ServerObservation server) =>
         state.Phase == EpochPhase.Running && state.Primary == server.NodeId && server.IsPrimary
         && server.Epoch == state.Epoch && server.History.Newest == state.History.Newest;
+
+    /// <summary>Whether no server has a permit any more, so that another may get one. Only a
+    /// registered primary has had one, and it has set the present quorum.</summary>
+    public static bool ArePermitsOver(FailoverState state, LeaderObservations seen) =>
+        seen.NowMs >= seen.PermitsEndMs || seen.Members.Any(
+            m => m.NodeId == state.Quorums[^1].Primary && m.Report?.Epoch == state.Epoch);
 
     /// <summary>The standbys that a healthy primary can hand over to, the best first.</summary>
     public static IEnumerable<MemberObservation> Successors(
@@ -136,7 +146,9 @@ public static class LeaderDecision
         : seen.Members.Any(m => m.NodeId == state.Primary && (m.HasWithdrawn || m.IsLeftAlone))
             ? End("the appointed server has restarted or failed")
         : HasBetterCandidate(state, seen) ? End("the appointed server cannot take over")
-        : Wait("the appointed server promotes itself");
+        : Wait(ArePermitsOver(state, seen)
+            ? "the appointed server promotes itself"
+            : PermitMayBeValid);
 
     private static bool HasBetterCandidate(FailoverState state, LeaderObservations seen) =>
         seen.Members.Any(m => m.NodeId == state.Primary && m.Unfit is not null)
@@ -168,10 +180,11 @@ public static class LeaderDecision
             return End("the primary has restarted");
         }
 
-        if (seen.Primary is not { IsLeaving: false, IsStalled: false } primary
+        bool isDown = seen.Members.Any(m => m.NodeId == state.Primary && m.IsDown);
+        if (seen.Primary is not { IsLeaving: false, IsStalled: false } primary || isDown
             || seen.NowMs - primary.RenewedMs > state.FailoverAfterMs)
         {
-            return MayReplacePrimary(state, seen) ? End(FailureOf(seen.Primary))
+            return MayReplacePrimary(state, seen) ? End(FailureOf(seen.Primary, isDown))
                 : seen.IsPaused ? Wait("the primary is not replaced during maintenance")
                 : Wait("no reachable standby is known to have all acknowledged commits");
         }
@@ -200,9 +213,10 @@ public static class LeaderDecision
             : new LeaderAction(LeaderStep.HandOver, Successor: successor.NodeId);
     }
 
-    private static string FailureOf(PrimaryObservation? primary) =>
+    private static string FailureOf(PrimaryObservation? primary, bool isDown) =>
         primary is { IsLeaving: true } ? "the primary stops"
         : primary is { IsStalled: true } ? "the primary's disk is stalled"
+        : isDown ? "the primary's server is down"
         : "the primary is silent";
 
     private static bool HasSuccessorAll(
@@ -244,17 +258,15 @@ public static class LeaderDecision
     private static LeaderAction Appoint(FailoverState state, LeaderObservations seen)
     {
         var reported = seen.Members.Where(m => m.Report?.Epoch == state.Epoch).ToArray();
-        bool isClosed = seen.NowMs >= seen.PermitsEndMs
-            || reported.Any(m => m.NodeId == state.Primary);
-        bool mayHearMore = seen.NowMs < seen.ReportDeadlineMs && seen.Members.Any(
-            m => m.Priority > 0 && (m.Unfit is null || state.Mode == SyncMode.Strict)
+        bool isClosed = ArePermitsOver(state, seen) || MayPromoteMeanwhile(state, seen);
+        bool mayHearMore = seen.Members.Any(
+            m => (seen.NowMs < seen.ReportDeadlineMs || m.NodeId == state.Successor)
+                && m.Priority > 0 && (m.Unfit is null || state.Mode == SyncMode.Strict)
                 && seen.Hears(state, m) && !reported.Contains(m)
                 && !(m.IsUnknown && m.NodeId == state.Primary));
         if (!isClosed || mayHearMore)
         {
-            return Wait(isClosed
-                ? "not all servers have reported their WAL"
-                : "the last primary's permit may still be valid");
+            return Wait(isClosed ? "not all servers have reported their WAL" : PermitMayBeValid);
         }
 
         if (MayDisproveRestart(state, seen, reported))
@@ -280,6 +292,13 @@ public static class LeaderDecision
             ? Wait("no server that may be promoted is known to have all acknowledged commits")
             : new LeaderAction(LeaderStep.Appoint, QuorumChoice.First(state, seen, next.NodeId));
     }
+
+    // Reports that cover all commits are promises to confirm no more, so the permit only lets
+    // sessions read. What they read is current until the next primary is registered.
+    private static bool MayPromoteMeanwhile(FailoverState state, LeaderObservations seen) =>
+        state.Mode != SyncMode.Async && seen is { HasOldMembers: false, IsPaused: false }
+        && !seen.Members.Any(
+            m => m.NodeId == state.Quorums[^1].Primary && !m.IsUnknown && seen.Hears(state, m));
 
     // Those that could be appointed without losing a commit.
     private static IEnumerable<MemberObservation> Candidates(

@@ -132,6 +132,17 @@ public sealed class LeaderState
         return Recorded(order, cluster, nowMs);
     }
 
+    /// <summary>How long until the next step is due, unless a report comes first.</summary>
+    public int PauseMs(long nowMs)
+    {
+        long dueMs = _state?.Phase == EpochPhase.Running
+            ? Permits.RenewedMs + _state.FailoverAfterMs + 1
+            : Permits.EndMs;
+        return dueMs > nowMs
+            ? (int)Math.Min(dueMs - nowMs, MemberState.UsualPauseMs)
+            : MemberState.UsualPauseMs;
+    }
+
     // A worker that has just started may go by an old state, with a quorum that no longer counts.
     private static bool MayCommit(FailoverState state, DatabaseReport report) =>
         report is { Role: ServerRole.Primary, IsEnding: false, IsRestarted: false }
@@ -181,10 +192,16 @@ public sealed class LeaderState
         var primary = Reports[state.Primary]?.Report;
         if (state.Phase == EpochPhase.Promoting && primary is
             { Role: ServerRole.Primary, History: { } history } && primary.Epoch == state.Epoch
-            && MemberReports.IsOurs(state, primary))
+            && MemberReports.IsOurs(state, primary)
+            && LeaderDecision.ArePermitsOver(state, Observe(state, cluster, nowMs)))
         {
             return LeaderOrder.Propose(
                 state, state.Registered(state.Epoch, new TimelineHistory(history)), null);
+        }
+
+        if (PrimaryReach.IsDown(state, Reports, cluster.Members, nowMs - Permits.RenewedMs, nowMs))
+        {
+            Reports.DownId = state.Primary;
         }
 
         if (Housekeeping.Next(state, cluster, Reports) is { } kept)
@@ -193,7 +210,7 @@ public sealed class LeaderState
         }
 
         // Until then the old primary is no candidate.
-        int limitMs = state.Phase == EpochPhase.Running ? HandoverLimitMs : state.FailoverAfterMs;
+        int limitMs = state.Phase == EpochPhase.Running ? HandoverLimitMs : state.WithoutLeaderMs;
         if (state.Successor != 0 && nowMs - _stateSinceMs > limitMs)
         {
             return LeaderOrder.Propose(
@@ -284,7 +301,10 @@ public sealed class LeaderState
         };
         return new LeaderObservations(
             nowMs, Permits.EndMs, members, primary, _stateSinceMs + ReportWaitMs,
-            state.PausedUntilMs > cluster.UnixMs, _stateSinceMs + ReportWaitAfterRestartMs);
+            state.PausedUntilMs > cluster.UnixMs, _stateSinceMs + ReportWaitAfterRestartMs)
+        {
+            HasOldMembers = cluster.DataVersion < DataVersions.WithFailoverSections,
+        };
     }
 
     // A primary that was not heard yet may have a permit of another leader. The end of its WAL is

@@ -15,6 +15,10 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     /// <summary>When the epoch came into its present phase.</summary>
     public long PhaseSinceMs { get; set; }
 
+    /// <summary>Node id of a primary that was found to be down, until it reports; 0 = none.
+    /// </summary>
+    public int DownId { get; set; }
+
     public IEnumerable<HeardReport> All => _heard.Values;
 
     public MemberToken[] Tokens { get; private set; } = [];
@@ -40,6 +44,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         }
 
         _heard[report.NodeId] = new HeardReport(report, nowMs);
+        DownId = DownId == report.NodeId ? 0 : DownId;
         if (last?.Token != report.Token)
         {
             Tokens = [.. _heard.Select(h => new MemberToken(h.Key, h.Value.Report.Token))];
@@ -144,6 +149,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         {
             NodeId = nodeId,
             HeardMs = heardMs,
+            IsDown = nodeId == DownId,
             Priority = isOurs && !IsStalling(state, report) ? report.Priority : 0,
             Report = isOurs && report.ReportedEpoch != 0
                 ? new ServerReport(report.ReportedEpoch, report.ReportedLsn)

@@ -1,4 +1,4 @@
-// What follows for a primary that Raft hears, and its standbys or clients do not.
+// What follows from the standbys' connections to the primary, and from their checks.
 // Threading: as LeaderState. Failure: none.
 namespace PgRaft.Core.Failover;
 
@@ -8,6 +8,8 @@ internal static class PrimaryReach
 
     // Checks that fail come every five seconds. A machine that is only busy answers one of them.
     private const int UnansweredChecks = 4;
+
+    private const int LateMs = MemberState.UsualPauseMs * 2;
 
     /// <summary>Whether nobody who has tried has had an answer for a while. A refusal is one: a
     /// mistake in pg_hba.conf need not concern clients.</summary>
@@ -28,6 +30,26 @@ internal static class PrimaryReach
         }
 
         return isTried;
+    }
+
+    /// <summary>Whether the primary is gone, without waiting for failover_after: its member has
+    /// missed a turn, and the standbys have lost their connections and get no new ones. A network
+    /// that only stalls closes none. A primary that was not heard yet may not know this leader. A
+    /// failover_after above the default is there to wait for a restart.</summary>
+    public static bool IsDown(
+        FailoverState state, MemberReports reports, IReadOnlyList<int> members, long silentMs,
+        long nowMs)
+    {
+        if (!state.IsSteady || silentMs <= LateMs || reports[state.Primary] is null
+            || state.FailoverAfterMs > FailoverState.DefaultFailoverAfterMs)
+        {
+            return false;
+        }
+
+        var standbys = members.Select(id => reports.Recent(state, id, nowMs))
+            .Where(r => r is { Role: ServerRole.Standby, Note: null } && r.Epoch == state.Epoch)
+            .ToArray();
+        return standbys.Length > 0 && standbys.All(r => r!.HasLostPrimary);
     }
 
     /// <summary>In strict mode, when commits have lacked standbys for failover_after: the standby

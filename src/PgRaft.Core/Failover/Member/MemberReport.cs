@@ -44,6 +44,9 @@ public static class MemberReport
             Problem = server.Problem,
             Zone = input.Settings.Zone,
             Checks = input.Checks,
+            HasLostPrimary = server is { Role: ServerRole.Standby, IsReceiving: false }
+                && server.RoleUpstream == state?.Primary
+                && IsUnanswered(input.Checks, state.Primary),
 
             // Restored settings may name the primary of an epoch that the member has left.
             Token = server.RoleUpstream != 0 && server.RoleEpoch < record?.Epoch
@@ -69,6 +72,9 @@ public static class MemberReport
 
         return new TimelineHistory(timelines);
     }
+
+    private static bool IsUnanswered(UpstreamCheck[]? checks, int nodeId) =>
+        checks?.Any(c => c.NodeId == nodeId && c.Reach == Reach.None) ?? false;
 
     private static long? OriginIn(IReadOnlyList<Timeline>? known, Timeline timeline)
     {

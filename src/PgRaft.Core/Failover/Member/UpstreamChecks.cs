@@ -19,6 +19,7 @@ public sealed class UpstreamChecks(int selfId)
     private long _dueMs;
     private long _resultsMs;
     private bool _isRunning;
+    private bool _hasStreamed;
 
     /// <summary>The other servers that are up.</summary>
     public IReadOnlyList<DatabaseRow> Targets => Volatile.Read(ref _targets);
@@ -44,14 +45,15 @@ public sealed class UpstreamChecks(int selfId)
             }
 
             _results = nowMs - _resultsMs > LimitMs ? null : _results;
+            _hasStreamed |= server.IsReceiving;
             bool isCutOff = server is { Role: ServerRole.Standby, IsReceiving: false }
-                && !_isRunning && !IsTooSoon(nowMs);
+                && !_isRunning && (_hasStreamed || !IsTooSoon(nowMs));
             if ((nowMs < _dueMs && !isCutOff) || _targets.Length == 0)
             {
                 return false;
             }
 
-            (_dueMs, _isRunning) = (nowMs + UsualMs, true);
+            (_dueMs, _isRunning, _hasStreamed) = (nowMs + UsualMs, true, server.IsReceiving);
             return true;
         }
     }

@@ -189,6 +189,64 @@ public sealed class AvailabilityScenarios
         Assert.Equal(1, cluster.State!.Epoch);
     }
 
+    [Theory]
+    [InlineData(DefaultMs, "the primary's server is down")]
+    [InlineData(3000, "the primary is silent")]
+    public void A_server_that_is_gone_is_waited_for_only_with_a_long_failover_after(
+        int failoverAfterMs, string cause)
+    {
+        var cluster = new SimulatedCluster(seed: 20, failoverAfterMs: failoverAfterMs);
+        cluster.MakeLeader(cluster[3]);
+
+        cluster[1].Kill();
+        cluster.UntilItWrites();
+
+        Assert.Contains(cause, cluster.State!.Events[^1].Cause, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_primary_that_is_late_stays_while_a_standby_has_its_connection()
+    {
+        var cluster = Start(seed: 21);
+
+        cluster[1].StopWorker();
+        cluster.Run(700);
+        cluster[1].StartWorker();
+        cluster.Settle();
+
+        Assert.Equal(1, cluster.State!.Epoch);
+    }
+
+    [Fact]
+    public void A_standby_is_promoted_during_the_last_permit_and_registered_after_it()
+    {
+        var cluster = Start(seed: 22);
+        var permit = cluster[1].Server.Permit;
+
+        cluster[1].Kill();
+        cluster.Until("one is appointed", () => cluster.State!.Primary != 1);
+        Assert.True(permit.Allows(cluster.Clock.NowMs));
+        cluster.Until("it is registered", () => cluster.State!.Phase == EpochPhase.Running);
+
+        Assert.False(permit.Allows(cluster.Clock.NowMs));
+    }
+
+    [Fact]
+    public void A_switchover_waits_for_a_successor_that_is_slow_to_report()
+    {
+        var cluster = new SimulatedCluster(seed: 23, size: 5);
+        cluster.MakeLeader(cluster[5]);
+
+        cluster.Order(o => o.SwitchOver(2));
+        cluster.Until("the epoch ends", () => cluster.State!.Phase == EpochPhase.Vacant);
+        cluster[2].Freeze();
+        cluster.Run(1000);
+        cluster[2].Thaw();
+        cluster.Settle();
+
+        Assert.Equal(2, cluster.State!.Primary);
+    }
+
     private static SimulatedCluster Start(int seed, SyncMode mode = SyncMode.Sync)
     {
         var cluster = new SimulatedCluster(seed, mode: mode, failoverAfterMs: DefaultMs);

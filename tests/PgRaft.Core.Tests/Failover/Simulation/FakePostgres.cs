@@ -44,6 +44,8 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     public Permit Permit { get; set; }
 
+    public bool IsReceiving => _source is not null;
+
     public bool IsEnding { get; set; }
 
     public bool IsRestored { get; set; }
@@ -213,7 +215,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Timelines = Wal.Timelines,
         RoleEpoch = _roleInForce.Epoch,
         RoleUpstream = _roleInForce.Upstream,
-        IsReceiving = _source is not null,
+        IsReceiving = IsReceiving,
         HasCheckpoint = true,
         Committing = _committingLsn == 0 ? 0 : 1,
         Sessions = _sessions,

@@ -18,6 +18,7 @@ internal sealed class Node
     private int _pause;
     private bool _isPausing;
     private bool _isWoken;
+    private bool _wasReceiving;
 
     public Node(SimulatedCluster cluster, int id)
     {
@@ -223,22 +224,29 @@ internal sealed class Node
     // The list of servers is costly, and seldom changes.
     private void CheckUpstreams(MemberState member)
     {
-        if (_clock.NowMs < _nextListMs || State is not { Phase: EpochPhase.Running, Successor: 0 })
+        bool hasChanged = _wasReceiving != Server.IsReceiving;
+        if ((_clock.NowMs < _nextListMs && !hasChanged) || State is not { IsSteady: true })
         {
             return;
         }
 
-        _nextListMs = _clock.NowMs + ListMs;
+        (_nextListMs, _wasReceiving) = (_clock.NowMs + ListMs, Server.IsReceiving);
         DatabaseRow[] up =
         [
-            .. _cluster.Nodes.Where(n => n.Member is not null && SimulatedCluster.CanReach(this, n))
+            .. _cluster.Nodes.Where(n => n.Id == State.Primary
+                    || (n.Member is not null && SimulatedCluster.CanReach(this, n)))
                 .Select(n => new DatabaseRow(n.Id, "standby", null, null, null, null, "at", null)),
         ];
         if (_checks.Begin(up, Server.GetState(), _clock.NowMs))
         {
-            Later(member, _clock.Between(5, 50), () => _checks.OnResults(
-                _checks.Targets.Select(t => (t.NodeId, ReachOf(_cluster[t.NodeId]), (string?)"no")),
-                _clock.NowMs));
+            Later(member, _clock.Between(5, 50), () =>
+            {
+                _checks.OnResults(
+                    _checks.Targets.Select(
+                        t => (t.NodeId, ReachOf(_cluster[t.NodeId]), (string?)"no")),
+                    _clock.NowMs);
+                Wake();
+            });
         }
     }
 

@@ -31,6 +31,7 @@ public sealed class RandomRunTests
     [InlineData(279)]
     [InlineData(301)]
     [InlineData(370)]
+    [InlineData(100483)]
     [InlineData(140425)]
     [InlineData(160202)]
     [InlineData(200300)]

@@ -127,6 +127,7 @@ public sealed class RestartScenarios
         cluster.Settle();
         Assert.Single(cluster.State!.Resumptions);
 
+        cluster.Archive = FakeWal.First;
         cluster[3].Start();
         cluster.Settle();
         cluster.Order(o => o.SwitchOver(3));
