@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/file_perm.h"
+#include "libpq/hba.h"
 #include "postmaster/syslogger.h"
 
 #define OUTPUT "rejoin.log"
@@ -118,7 +119,8 @@ make_paths_absolute(void)
 }
 
 /*
- * A running postmaster survives a mistyped line in its settings, and a new one does not.
+ * A running postmaster survives a mistyped line in its settings or in pg_hba.conf, and a
+ * new one does not.
  */
 bool
 pgraft_settings_allow_start(void)
@@ -126,7 +128,7 @@ pgraft_settings_allow_start(void)
 	PgraftProgram check = {.name = "postgres", .output = makeStringInfo(), .must_finish = true};
 
 	check.arguments = lappend(list_delete_first(make_paths_absolute()), "-Cport");
-	return pgraft_run_program(&check);
+	return pgraft_run_program(&check) && load_hba();
 }
 
 /* Before PostgreSQL 16 even the listening sockets would be inherited. */

@@ -40,6 +40,7 @@
 #define SOURCE_LIMITS "connect_timeout=5 keepalives_idle=5 keepalives_interval=2 keepalives_count=3 tcp_user_timeout=10000"
 
 #define MOST_TRIES 5
+#define CONFIGURATION_PAUSE_S 5
 #define LONGEST_PAUSE_S 60
 
 /* After a failure that will happen again the member stays in the cluster for so long. */
@@ -320,9 +321,19 @@ on_crash_restart(int code, Datum arg)
 	if (!has_task && !(pgraft_manage_replication && pgraft_exists("standby.signal")))
 		return;
 	(void) sigprocmask(SIG_BLOCK, &BlockSig, &before);
-	if (has_task || pgraft_settings_allow_start())
-		pgraft_replace_postmaster();
-	(void) sigprocmask(SIG_SETMASK, &before, NULL);
+	while (!pgraft_settings_allow_start())
+	{
+		if (!has_task)
+		{
+			(void) sigprocmask(SIG_SETMASK, &before, NULL);
+			return;
+		}
+		ereport(LOG,
+				(errmsg("pgraft: this server waits to be rewound or copied, because it could not start with its configuration"),
+				 errhint("Correct the error above. The server goes on by itself.")));
+		pgraft_pause(CONFIGURATION_PAUSE_S);
+	}
+	pgraft_replace_postmaster();
 }
 
 /* Each new life of shared memory needs the callback anew. */

@@ -63,6 +63,29 @@ public sealed class RejoinNeedsTests : ServerTest
         await cluster.FollowedAsync(next, TimeSpan.FromSeconds(60));
     }
 
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_mistyped_pg_hba_conf_ends_no_server_at_a_crash_or_a_rewind()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
+        var token = TestContext.Current.CancellationToken;
+        string file = Path.Combine(standby.DataDirectory, "pg_hba.conf");
+        string rules = await File.ReadAllTextAsync(file, token);
+        await File.AppendAllTextAsync(file, "hots all all samenet trust\n", token);
+
+        int worker = standby.WorkerPid;
+        ServerProcesses.Kill(worker);
+        await standby.WaitForAnotherWorkerAsync(worker);
+        await cluster.FollowedAsync(primary);
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await standby.WaitForLogAsync("could not start with its configuration");
+        await File.WriteAllTextAsync(file, rules, token);
+
+        await cluster.FollowedAsync(primary, TimeSpan.FromSeconds(60));
+    }
+
     // With an empty backup_label, a single-user server does not start.
     [Fact]
     public async Task A_server_whose_recovery_cannot_be_finished_is_copied()
