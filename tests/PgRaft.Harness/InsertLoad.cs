@@ -15,6 +15,7 @@ internal sealed class InsertLoad : IAsyncDisposable
 {
     private const int CommandSeconds = 3;
     private const int RestMs = 20;
+    private const int ReconnectMs = 10;
     private const int FullSpeedMs = 500;
 
     private readonly ManagedCluster _cluster;
@@ -208,13 +209,12 @@ internal sealed class InsertLoad : IAsyncDisposable
                 // The connection is lost: the next server, or this one again.
             }
 
-            await RestAsync(times: 3);
+            await Task.Delay(RestsBetweenFaults ? RestMs * 3 : ReconnectMs);
         }
     }
 
     // The pace of the load; nothing is waited for.
-    private static Task RestAsync(int times = 1) =>
-        RestsBetweenFaults ? Task.Delay(RestMs * times) : Task.CompletedTask;
+    private static Task RestAsync() => RestsBetweenFaults ? Task.Delay(RestMs) : Task.CompletedTask;
 
     // The accounts are locked in order: a session that the client has given up may still run.
     private async Task CommitAsync(NpgsqlConnection connection, int nodeId, int client, int number)

@@ -100,7 +100,7 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
         var pauses = new List<double>();
         for (int turn = 0; turn < times; turn++)
         {
-            await (await SettledAsync()).ExecuteAsync("SELECT pg_switch_wal(); CHECKPOINT");
+            await PauseRun.RemoveOldWalAsync(cluster, load, await SettledAsync());
             var primary = await SettledAsync();
             var lost = choose(primary, [.. cluster.Servers.Servers.Where(s => s != primary)], turn);
             await load.GoesOnAsync();

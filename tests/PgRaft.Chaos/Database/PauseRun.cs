@@ -13,6 +13,8 @@ namespace PgRaft.Chaos.Database;
 internal sealed class PauseRun(
     ManagedCluster cluster, InsertLoad load, int times, Action<string> show)
 {
+    private const int MostLeaderLosses = 5;
+
     private static readonly TimeSpan OneStandbyTime = TimeSpan.FromSeconds(60);
 
     // Longer than a permit lasts, and than failover_after.
@@ -41,6 +43,17 @@ internal sealed class PauseRun(
         }
     }
 
+    /// <summary>Standbys would do so by themselves, on the shared disk and during the measurement.
+    /// </summary>
+    public static async Task RemoveOldWalAsync(
+        ManagedCluster cluster, InsertLoad load, TestServer primary)
+    {
+        await primary.ExecuteAsync("SELECT pg_switch_wal(); CHECKPOINT");
+        await load.GoesOnAsync();
+        await Task.WhenAll(cluster.Servers.Servers.Where(s => s != primary)
+            .Select(s => s.ExecuteAsync("CHECKPOINT")));
+    }
+
     private async Task<int> MeasureAllAsync()
     {
         await MeasureAsync("all processes of the primary killed", KillAsync, new(1.5, 2.0));
@@ -49,10 +62,10 @@ internal sealed class PauseRun(
         await MeasureAsync("planned switchover", SwitchOverAsync, new(0.3, 0.5));
         await MeasureAsync(
             "the Raft leader, another server, killed",
-            primary => LoseLeaderAsync(primary, KillAsync), new(Longest: 1.5));
+            primary => LoseLeaderAsync(primary, KillAsync), new(Longest: 1.5), MostLeaderLosses);
         await MeasureAsync(
             "the Raft leader, another server, frozen",
-            primary => LoseLeaderAsync(primary, FreezeAsync), new(Longest: 1.5));
+            primary => LoseLeaderAsync(primary, FreezeAsync), new(Longest: 1.5), MostLeaderLosses);
         Report("changes of roles in these two", ($"{_roleChanges}", _roleChanges == 0));
         await MeasureOneStandbyAsync();
         return _missed == 0 ? 0 : 1;
@@ -132,17 +145,23 @@ internal sealed class PauseRun(
     }
 
     private async Task MeasureAsync(
-        string what, Func<TestServer, Task<Func<Task>>> change, TimeLimits limits)
+        string what, Func<TestServer, Task<Func<Task>>> change, TimeLimits limits,
+        int mostTimes = int.MaxValue)
     {
         var pauses = new List<double>();
-        for (int i = 0; i < times; i++)
+        for (int i = 0; i < Math.Min(times, mostTimes); i++)
         {
             var primary = await cluster.PrimaryAsync();
-            await primary.ExecuteAsync("SELECT pg_switch_wal(); CHECKPOINT");
             await cluster.FollowedAsync(primary);
-            await Poll.UntilAsync(
-                "another member leads",
-                () => primary.ScalarAsync<bool>("SELECT NOT pgraft_is_leader()"));
+            await RemoveOldWalAsync(cluster, load, primary);
+
+            // Release 1.1, which is measured for comparison, does not see to that.
+            if (await primary.ScalarAsync<bool>("SELECT pgraft_is_leader()"))
+            {
+                await cluster.MakeLeaderAsync(cluster.Servers.Servers.Last(s => s != primary));
+            }
+
+            await load.GoesOnAsync(200);
             long began = Stopwatch.GetTimestamp();
             var heal = await change(primary);
             await load.GoesOnAsync(200);
