@@ -231,6 +231,7 @@ internal sealed class DatabaseRun(
         show($"reads where a server called itself read-write: {_freshReads}");
         show($"files in the archive: {archive.Names.Length}, {archive.Bytes >> 20} MB; refused as "
             + $"different: {archive.Refusals.Length}");
+        Array.ForEach(archive.Refusals, show);
         show($"faults: {faults.Counts}");
         show($"longest time without an acknowledged insert: {_longestPause.TotalSeconds:F2} s");
         show($"violations: {_violations.Count}");
