@@ -65,15 +65,7 @@ GRANT EXECUTE ON FUNCTION pgraft.get_database(), pgraft.get_zones(), pgraft.get_
 	TO pgraft_monitor;
 GRANT SELECT ON pgraft.database, pgraft.failover_history TO pgraft_monitor;
 
--- A quoted '1' is a boolean too, and would accept the loss of commits where node 1 was meant.
-
-CREATE FUNCTION pgraft_failover(accept_loss text) RETURNS boolean
-	AS 'MODULE_PATHNAME', 'pgraft_failover_by_text' LANGUAGE C VOLATILE STRICT;
-COMMENT ON FUNCTION pgraft_failover(text) IS
-	'the same for a quoted boolean; refuses a number other than 0, which may be meant as a node';
-REVOKE ALL ON FUNCTION pgraft_failover(text) FROM PUBLIC;
-
--- Two views, and that call, lead to other functions now.  They go to whoever had the old ones.
+-- Two views lead to other functions now.  They go to whoever had the old ones.
 
 DO $$
 DECLARE
@@ -82,8 +74,7 @@ BEGIN
 	FOR granted IN
 		SELECT f.new, CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::text END AS role
 		FROM (VALUES ('pgraft.get_cluster()', 'pgraft.get_zones()'),
-				('pgraft.get_failover()', 'pgraft.get_failover_state()'),
-				('@extschema@.pgraft_failover(boolean)', '@extschema@.pgraft_failover(text)')) f(old, new)
+				('pgraft.get_failover()', 'pgraft.get_failover_state()')) f(old, new)
 			JOIN pg_catalog.pg_proc p ON p.oid = f.old::pg_catalog.regprocedure::pg_catalog.oid,
 			pg_catalog.aclexplode(p.proacl) a
 	LOOP

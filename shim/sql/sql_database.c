@@ -38,7 +38,6 @@ PG_FUNCTION_INFO_V1(pgraft_get_failover_history);
 PG_FUNCTION_INFO_V1(pgraft_get_zones);
 PG_FUNCTION_INFO_V1(pgraft_switchover);
 PG_FUNCTION_INFO_V1(pgraft_failover);
-PG_FUNCTION_INFO_V1(pgraft_failover_by_text);
 PG_FUNCTION_INFO_V1(pgraft_maintenance);
 PG_FUNCTION_INFO_V1(pgraft_configure_failover);
 PG_FUNCTION_INFO_V1(pgraft_detach);
@@ -169,24 +168,16 @@ pgraft_failover(PG_FUNCTION_ARGS)
 {
 	PgraftRequest request;
 
+	/* A quoted '1' is true as well, and may be meant as node 1. */
+	if (PG_GETARG_BOOL(0))
+		ereport(WARNING,
+				(errmsg("pgraft: this failover accepts the loss of acknowledged commits"),
+				 errhint("The argument of pgraft_failover() is accept_loss, not a node id. pgraft_switchover(node) chooses the next primary, and loses nothing.")));
 	pgraft_request_init(&request, PGRAFT_REQ_FAILOVER, true, "fail over");
 	pgraft_add_bool(&request, PG_GETARG_BOOL(0));
 	add_caller(&request);
 	release_snapshot();
 	PG_RETURN_BOOL(pgraft_call_bool(&request));
-}
-
-Datum
-pgraft_failover_by_text(PG_FUNCTION_ARGS)
-{
-	char	   *given = text_to_cstring(PG_GETARG_TEXT_PP(0));
-
-	if (atoi(given) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("pgraft: the argument of pgraft_failover() is not a node, but whether commits may be lost"),
-				 errhint("pgraft_switchover(node) chooses the next primary. To accept the loss, write true.")));
-	return DirectFunctionCall1(pgraft_failover, DirectFunctionCall1(boolin, CStringGetDatum(given)));
 }
 
 /* Months have no fixed length, and no maintenance takes one. */

@@ -21,6 +21,10 @@ FROM unnest(ARRAY[
 	$$pgraft_configure_failover(failover_after => '1 year')$$,
 	$$pgraft_configure_failover(max_lag => -1)$$]) AS statement;
 
+-- Programs of release 1.1 name a function without its arguments: none has a second form.
+SELECT 'pgraft_failover'::regproc;
+SELECT proname FROM pg_proc WHERE probin LIKE '%pgraft' GROUP BY proname HAVING count(*) > 1;
+
 -- Zones are listed with commas.
 ALTER SYSTEM SET pgraft.zone = 'a,b';
 ALTER SYSTEM SET pgraft.zone = E'a\nb';
