@@ -65,6 +65,15 @@ GRANT EXECUTE ON FUNCTION pgraft.get_database(), pgraft.get_zones(), pgraft.get_
 	TO pgraft_monitor;
 GRANT SELECT ON pgraft.database, pgraft.failover_history TO pgraft_monitor;
 
+-- A member by whatever names it. One function takes all types, and a quoted argument as text.
+
+CREATE FUNCTION pgraft_node(node anycompatible) RETURNS integer
+	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft_node(anycompatible) IS
+	'the node id of the member with this id, address, host name or host:port';
+REVOKE ALL ON FUNCTION pgraft_node(anycompatible) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft_node(anycompatible) TO pgraft_monitor;
+
 -- Two views lead to other functions now.  They go to whoever had the old ones.
 
 DO $$

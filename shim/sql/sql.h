@@ -62,6 +62,10 @@ extern text *pgraft_next_text(PgraftResponse *response, bool *isnull);
 extern char *pgraft_next_error_text(PgraftResponse *response);
 extern void pgraft_skip_value(PgraftResponse *response);
 
+/* Of the answers to PGRAFT_REQ_GET_NODES and PGRAFT_REQ_DATABASE. */
+#define PGRAFT_NODE_COLUMNS 5
+#define PGRAFT_CLUSTER_COLUMNS 8
+
 /* ---- core_client.c: the backend's connection to the core ---- */
 
 extern void pgraft_disconnect(void);

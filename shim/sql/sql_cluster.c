@@ -12,7 +12,6 @@
 #include "utils/builtins.h"
 #include "utils/json.h"
 
-#define NODE_COLUMNS 5
 #define CHANGE_COLUMNS 2
 #define ENDPOINT_COLUMNS 6
 #define HISTORY_COLUMNS 5
@@ -136,7 +135,7 @@ pgraft_get_nodes(PG_FUNCTION_ARGS)
 	PgraftRequest request;
 
 	pgraft_request_init(&request, PGRAFT_REQ_GET_NODES, false, "get the nodes");
-	return pgraft_return_set(fcinfo, &request, NODE_COLUMNS);
+	return pgraft_return_set(fcinfo, &request, PGRAFT_NODE_COLUMNS);
 }
 
 static const char *
@@ -172,7 +171,7 @@ pgraft_get_nodes_from_raft(PG_FUNCTION_ARGS)
 	StringInfoData json;
 
 	pgraft_request_init(&request, PGRAFT_REQ_GET_NODES, false, "get the nodes");
-	pgraft_call(&request, NODE_COLUMNS, &response);
+	pgraft_call(&request, PGRAFT_NODE_COLUMNS, &response);
 	initStringInfo(&json);
 	appendStringInfoChar(&json, '[');
 	for (uint32 row = 0; row < response.rows; row++)

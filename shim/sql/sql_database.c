@@ -17,7 +17,6 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#define CLUSTER_COLUMNS 8
 #define FAILOVER_COLUMNS 11
 #define FAILOVER_COLUMNS_1_1 9
 #define STATUS_COLUMNS 7
@@ -48,7 +47,7 @@ pgraft_get_cluster(PG_FUNCTION_ARGS)
 	PgraftRequest request;
 
 	pgraft_request_init(&request, PGRAFT_REQ_DATABASE, false, "get the state of the database");
-	return pgraft_return_set(fcinfo, &request, CLUSTER_COLUMNS);
+	return pgraft_return_set(fcinfo, &request, PGRAFT_CLUSTER_COLUMNS);
 }
 
 /* As release 1.1 declared it: without the last columns. */

@@ -24,19 +24,14 @@ internal sealed class DatabaseRequests(
 
     public ValueTask GetAsync(RequestContext context, ResponseBuilder response)
     {
-        context.Arguments(0).End();
-        return router.ExecuteAsync(context, response, () =>
-        {
-            response.Rows(8);
-            foreach (var row in leader.GetRows())
-            {
-                response.Int32(row.NodeId).Text(row.Role).Int32(row.Timeline).Int64(row.LagBytes)
-                    .Int64((long?)(row.LagSeconds * 1_000_000)).Text(row.Sync).Text(row.Address)
-                    .Text(row.Note);
-            }
-
-            return ValueTask.CompletedTask;
-        });
+        // With an argument: as the leader has last told this member, however long ago.
+        bool isLastKnown = context.Header.ValueCount > 0;
+        var arguments = context.Arguments(isLastKnown ? 1 : 0);
+        isLastKnown = isLastKnown && arguments.ReadBool();
+        arguments.End();
+        return isLastKnown
+            ? WriteAsync(response, member()?.View?.LastAnswer.Members ?? [])
+            : router.ExecuteAsync(context, response, () => WriteAsync(response, leader.GetRows()));
     }
 
     /// <summary>What is agreed, as this member has it.</summary>
@@ -138,6 +133,19 @@ internal sealed class DatabaseRequests(
         foreach (var (nodeId, zone) in leader.State?.Zones ?? [])
         {
             response.Int32(nodeId).Text(zone);
+        }
+
+        return ValueTask.CompletedTask;
+    }
+
+    private static ValueTask WriteAsync(ResponseBuilder response, IEnumerable<DatabaseRow> rows)
+    {
+        response.Rows(8);
+        foreach (var row in rows)
+        {
+            response.Int32(row.NodeId).Text(row.Role).Int32(row.Timeline).Int64(row.LagBytes)
+                .Int64((long?)(row.LagSeconds * 1_000_000)).Text(row.Sync).Text(row.Address)
+                .Text(row.Note);
         }
 
         return ValueTask.CompletedTask;

@@ -41,6 +41,10 @@ public sealed class DatabaseColumnTests : ServerTest
             await primary.RowsAsync(
                 "SELECT node_id, role, timeline, sync, address, note FROM pgraft.cluster "
                     + "ORDER BY node_id"));
+        Assert.Equal(
+            ["1", "2", "3"],
+            await primary.RowsAsync(
+                "SELECT pgraft_node(address) FROM pgraft.cluster ORDER BY node_id"));
     }
 
     [Fact]

@@ -36,6 +36,16 @@ SELECT pgraft_transfer_leadership(9);
 SELECT pgraft_transfer_leadership();
 SELECT pgraft_is_leader() AS still_leader;
 
+-- A member by whatever names it.
+SELECT pgraft_transfer_leadership(pgraft_node(pgraft_get_leader())) AS to_leader;
+SELECT pgraft_node(1) AS id, pgraft_node('1') AS quoted, pgraft_node('127.0.0.1') AS address,
+	pgraft_node(inet '127.0.0.1') AS inet, pgraft_node('LocalHost') AS name,
+	pgraft_node('localhost:' || current_setting('pgraft.port')) AS with_port,
+	pgraft_node('[127.0.0.1]:' || current_setting('pgraft.port')) AS in_brackets;
+SELECT node, test.outcome(format('SELECT pgraft_node(%L)', node)) AS outcome
+FROM unnest(ARRAY[NULL, '', '0', '-1', '9', '4294967297', '99999999999999999999', '127.0.0.9',
+	'127.0.0.1:1', '127.0.0.1:', ':', '::1', '[::1]:1', '[]']) AS node;
+
 -- Where it is already, another place, and back.
 SELECT last_index FROM pgraft.log_stats \gset
 SELECT pgraft_update_node(1, '127.0.0.1', current_setting('pgraft.port')::integer) AS same_place;

@@ -34,7 +34,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft_log_get_replication_status()'), ('pgraft_kv_get_stats()'), ('pgraft_set_debug(false)'),
 	('pgraft_init()'), ('pgraft_add_node(4, ''127.0.0.1'', 7004)'), ('pgraft_remove_node(2)'),
 	('pgraft_update_node(2, ''127.0.0.1'', 7004)'), ('pgraft_transfer_leadership(2)'),
-	('pgraft_test()'),
+	('pgraft_test()'), ('pgraft_node(2)'),
 	('pgraft_replicate_entry(''data'')'), ('pgraft_log_append(1, ''data'')'),
 	('pgraft_log_commit(1)'), ('pgraft_log_apply(1)'), ('pgraft_log_get_entry(1)'),
 	('pgraft_log_sync_with_leader()'),
@@ -55,6 +55,11 @@ INSERT INTO test.calls (call) VALUES
 \pset format unaligned
 SELECT call, test.report('SELECT ' || call) AS outcome FROM test.calls ORDER BY place;
 \pset format aligned
+
+-- A host with three members names none.
+SELECT regexp_replace(test.report(format('SELECT pgraft_node(%L)', node)), ':[0-9]+', ':N', 'g') AS outcome
+FROM unnest(ARRAY['127.0.0.1', '4']) AS node;
+SELECT pgraft_node(address || ':' || port) FROM pgraft.nodes ORDER BY node_id;
 
 -- All functions are among them.
 SELECT p.proname AS missing
