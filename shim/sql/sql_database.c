@@ -29,6 +29,9 @@
 /* More is usually a number that was meant as milliseconds. */
 #define LONG_FAILOVER_MS 60000
 
+/* Less than a page of WAL is usually a number that was meant as megabytes. */
+#define SMALL_LAG_BYTES 8192
+
 PG_FUNCTION_INFO_V1(pgraft_get_cluster);
 PG_FUNCTION_INFO_V1(pgraft_get_failover);
 PG_FUNCTION_INFO_V1(pgraft_get_failover_state);
@@ -240,6 +243,11 @@ pgraft_configure_failover(PG_FUNCTION_ARGS)
 				(errmsg("pgraft: a primary that fails is now replaced only after %s",
 						DatumGetCString(DirectFunctionCall1(interval_out, PG_GETARG_DATUM(2)))),
 				 errhint("Give a unit, as in '1500 ms': a number alone means seconds.")));
+	if (!PG_ARGISNULL(3) && PG_GETARG_INT64(3) > 0 && PG_GETARG_INT64(3) < SMALL_LAG_BYTES)
+		ereport(WARNING,
+				(errmsg("pgraft: max_lag is now only %d bytes", (int) PG_GETARG_INT64(3)),
+				 errdetail("In mode async, a standby that lacks more WAL does not replace a primary that fails."),
+				 errhint("Give a unit, as in max_lag => pg_size_bytes('64MB'): a number alone means bytes.")));
 	PG_RETURN_BOOL(is_done);
 }
 

@@ -65,7 +65,14 @@ public sealed class DatabaseColumnTests : ServerTest
         var server = cluster.Servers[1];
         Assert.Equal(["1|running|1||sync|1|00:00:03||16777216"], await server.RowsAsync(Rules));
 
-        await server.ExecuteAsync("SELECT pgraft_configure_failover('strict', 2, '5 s', 1000)");
+        await using var session = await server.OpenAsync();
+        var warnings = new List<string>();
+        session.Notice += (_, e) => warnings.Add(e.Notice.MessageText);
+        await session.ExecuteAsync("SELECT pgraft_configure_failover(max_lag => 0)");
+        await session.ExecuteAsync(
+            "SELECT pgraft_configure_failover(max_lag => pg_size_bytes('8kB'))");
+        await session.ExecuteAsync("SELECT pgraft_configure_failover('strict', 2, '5 s', 1000)");
+        Assert.Equal(["pgraft: max_lag is now only 1000 bytes"], warnings);
         await server.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
 
         Assert.Equal(["1|running|1||strict|2|00:00:05|True|1000"], await server.RowsAsync(Rules));
