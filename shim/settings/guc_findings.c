@@ -186,6 +186,83 @@ check_password(FindingList *list)
 	});
 }
 
+/* The line that would count without postgresql.auto.conf; NULL = there is none. */
+static const ConfigVariable *
+find_own_line(const ConfigVariable *lines, const char *name)
+{
+	const ConfigVariable *last = NULL;
+
+	for (; lines != NULL; lines = lines->next)
+		if (lines->name != NULL && pg_strcasecmp(lines->name, name) == 0)
+			last = lines;
+	return last;
+}
+
+/* Without the value, which may have a password, and without the directory. */
+static char *
+place_of(const ConfigVariable *line)
+{
+	const char *slash = last_dir_separator(line->filename);
+
+	return pgraft_make_printable(psprintf("line %d of %s", line->sourceline,
+										  slash == NULL ? line->filename : slash + 1));
+}
+
+static void
+check_own_lines(FindingList *list, const ConfigVariable *lines)
+{
+	static const struct
+	{
+		const char *name;
+		const char *instead;
+	}			written[] = {
+		{"synchronous_standby_names", "pgraft_configure_failover() sets what commits wait for."},
+		{"primary_conninfo", "Put the user and other options into \"pgraft.replication_conninfo\"."},
+		{"primary_slot_name", "Each member has a slot of pgraft's; drop yours if it still exists, because it keeps WAL."},
+	};
+	const ConfigVariable *own;
+	int			own_mb;
+
+	for (size_t i = 0; i < lengthof(written); i++)
+	{
+		own = find_own_line(lines, written[i].name);
+		if (own == NULL || own->value[0] == '\0' ||
+			strcmp(own->value, GetConfigOption(written[i].name, false, false)) == 0)
+			continue;
+		add(list, (PgraftFinding) {
+			.subject = written[i].name,
+			.severity = "notice",
+			.text = psprintf("%s has no effect: pgraft sets this in postgresql.auto.conf", place_of(own)),
+			.advice = psprintf("Remove that line, and reload. %s", written[i].instead)
+		});
+	}
+	own = find_own_line(lines, "wal_keep_size");
+	if (own == NULL || !parse_int(own->value, &own_mb, GUC_UNIT_MB, NULL) || own_mb <= wal_keep_size_mb)
+		return;
+	add(list, (PgraftFinding) {
+		.subject = "wal_keep_size",
+		.severity = "warning",
+		.text = psprintf("%s asks for %d MB, but postgresql.auto.conf overrides it with %d MB",
+						 place_of(own), own_mb, wal_keep_size_mb),
+		.advice = psprintf("Run ALTER SYSTEM SET wal_keep_size = '%dMB' on this server, and reload: pgraft keeps a value above \"max_wal_size\".",
+						   own_mb)
+	});
+}
+
+/* PostgreSQL keeps only the value that counts, so the files are read once more. */
+static void
+check_overridden(FindingList *list)
+{
+	ConfigVariable *lines = NULL;
+	ConfigVariable *last = NULL;
+
+	if (!pgraft_manage_replication || pgraft_role[0] == '\0')
+		return;
+	if (ParseConfigFile(ConfigFileName, true, NULL, 0, 0, DEBUG3, &lines, &last))
+		check_own_lines(list, lines);
+	FreeConfigVariables(lines);
+}
+
 /* Those whose value in the configuration file is not the one in use. */
 static void
 check_pending_restart(FindingList *list)
@@ -224,6 +301,7 @@ pgraft_judge_settings(int32 *count)
 	check_ignored(&list, "pgraft.replication_address", pgraft_address_problem,
 				  PGRAFT_ADDRESS_ADVICE);
 	check_password(&list);
+	check_overridden(&list);
 	check_pending_restart(&list);
 	*count = list.count;
 	return list.rows;

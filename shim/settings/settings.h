@@ -90,6 +90,18 @@ pgraft_is_control_character(char c)
 	return ((unsigned char) c < ' ' && c != '\t') || c == '\x7f';
 }
 
+/* In place, so that a text of unknown encoding can be shown in any database. */
+static inline char *
+pgraft_make_printable(char *text)
+{
+	for (char *at = text; *at != '\0'; at++)
+		if (IS_HIGHBIT_SET(*at))
+			*at = '?';
+		else if (pgraft_is_control_character(*at))
+			*at = ' ';
+	return text;
+}
+
 /* ---- log_mask.c ---- */
 
 extern void pgraft_mask_log(void);

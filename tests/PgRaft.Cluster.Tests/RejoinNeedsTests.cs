@@ -35,6 +35,7 @@ public sealed class RejoinNeedsTests : ServerTest
 
         await primary.ExecuteAsync("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC");
         await FoundAsync(primary, "replication critical .* node 2 .*permission denied");
+        await CheckOverriddenAsync(primary);
     }
 
     [Fact]
@@ -101,6 +102,36 @@ public sealed class RejoinNeedsTests : ServerTest
 
         await standby.WaitForLogAsync("making this server a standby .clone");
         await cluster.FollowedAsync(cluster.Servers[1], TimeSpan.FromSeconds(60));
+    }
+
+    // The user's own lines, in an included file, for settings that pgraft writes.
+    private static async Task CheckOverriddenAsync(TestServer server)
+    {
+        await FoundAsync(server, "(primary_|synchronous_standby|wal_keep)", isFound: false);
+        await File.WriteAllTextAsync(
+            Path.Combine(server.DataDirectory, "own.conf"),
+            """
+            synchronous_standby_names = 'mine'
+            primary_conninfo = 'password=made-up'
+            Primary_Slot_Name = mine
+            wal_keep_size = 50GB
+            """,
+            TestContext.Current.CancellationToken);
+        server.Settings["include"] = "'own.conf'";
+        await server.ReloadAsync();
+
+        await FoundAsync(server, "synchronous_standby_names notice line 1 of own.conf has no");
+        await FoundAsync(server, "primary_conninfo notice line 2 of own.conf has no");
+        await FoundAsync(server, "primary_slot_name notice line 3 of own.conf has no");
+        await FoundAsync(server, "wal_keep_size warning line 4 of own.conf asks for 51200 MB");
+        Assert.DoesNotContain("made-up", await server.ScalarAsync<string>(
+            "SELECT string_agg(c::text, '') FROM pgraft.settings_check c"));
+
+        await server.ExecuteAsync(await server.ScalarAsync<string>(
+            "SELECT substring(advice FROM 'ALTER.*MB''') FROM pgraft.settings_check "
+            + "WHERE name = 'wal_keep_size'"));
+        await server.ReloadAsync();
+        await FoundAsync(server, "wal_keep_size ", isFound: false);
     }
 
     private static async Task FoundAsync(TestServer server, string pattern, bool isFound = true) =>
