@@ -69,4 +69,16 @@ internal sealed record DatabaseView(
         NowMs - AnsweredMs <= Math.Max(LeastStatusMs, Permits.LengthMs(State)) ? LastAnswer : null;
 
     private bool IsOurs => Server.SystemId == State.SystemId && !Server.IsRecovered;
+
+    /// <summary>A member's row when no leader tells of it: only the own server is known.</summary>
+    public DatabaseRow LocalRowOf(int nodeId, string reason) => nodeId != SelfId
+        ? new DatabaseRow(nodeId, "unknown", null, null, null, null, null, reason)
+        : new DatabaseRow(
+            nodeId,
+            Role == ServerRole.Primary && !IsPrimary
+                ? "fenced"
+                : Role.ToString().ToLowerInvariant(),
+            Server.Timeline == 0 ? null : Server.Timeline, null, null, null,
+            LastAnswer.Members?.FirstOrDefault(m => m.NodeId == SelfId)?.Address,
+            $"{reason}; this member knows only its own server");
 }

@@ -264,7 +264,7 @@ internal sealed class NodeHost : IAsyncDisposable
             new KvRequests(node, _state, proposals, router, _settings, heavy),
             new RecoveryRequests(node, router, errors, _options.Node.ClusterId),
             new HealthRequests(node, _findings),
-            new DatabaseRequests(leader, () => _databaseMember, router),
+            new DatabaseRequests(node, leader, () => _databaseMember, router),
             new DatabaseOrders(node, leader, () => _databaseMember, router, identity),
             _counters,
             _report.Requests,

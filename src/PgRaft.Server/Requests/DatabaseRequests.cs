@@ -1,18 +1,24 @@
 // The requests about the database that pgraft keeps available: members' reports, and what an
 // operator sees. Orders are in DatabaseOrders.
 // Threading: any number of requests at once. Failure: PgraftException.
+using System.Diagnostics;
 using System.Text.Json;
 
+using PgRaft.Consensus;
 using PgRaft.Core;
 using PgRaft.Core.Failover;
 using PgRaft.Server.Database;
+using PgRaft.Server.Hosting;
 using PgRaft.Server.Protocol;
 
 namespace PgRaft.Server.Requests;
 
 internal sealed class DatabaseRequests(
-    DatabaseLeader leader, Func<DatabaseMember?> member, LeaderRouter router)
+    IRaftNode node, DatabaseLeader leader, Func<DatabaseMember?> member, LeaderRouter router)
 {
+    private bool HasNoMajority => node.Status is { RemovedIndex: 0 } status
+        && HealthRules.HasQuorum(WorkerState.Running, status, Stopwatch.GetTimestamp()) == false;
+
     /// <summary>Another member tells what its server is like.</summary>
     public async ValueTask ReportAsync(RequestContext context, ResponseBuilder response)
     {
@@ -31,7 +37,7 @@ internal sealed class DatabaseRequests(
         arguments.End();
         return isLastKnown
             ? WriteAsync(response, member()?.View?.LastAnswer.Members ?? [])
-            : router.ExecuteAsync(context, response, () => WriteAsync(response, leader.GetRows()));
+            : GetCurrentAsync(context, response);
     }
 
     /// <summary>What is agreed, as this member has it.</summary>
@@ -137,6 +143,40 @@ internal sealed class DatabaseRequests(
 
         return ValueTask.CompletedTask;
     }
+
+    // The leader's rows. An election is waited for, a majority that is known to be missing is not.
+    private async ValueTask GetCurrentAsync(RequestContext context, ResponseBuilder response)
+    {
+        var own = context.IsForwarded ? null : member()?.View;
+        if (own is null || !HasNoMajority)
+        {
+            try
+            {
+                await router
+                    .ExecuteAsync(context, response, () => WriteAsync(response, leader.GetRows()))
+                    .ConfigureAwait(false);
+                return;
+            }
+            catch (Exception e) when (own is not null && IsUnanswered(e))
+            {
+                own = member()?.View ?? own;
+            }
+        }
+
+        string reason = HasNoMajority
+            ? "there is no majority"
+            : "no leader answers, and there may be no majority";
+        await WriteAsync(
+            response, node.GetMembers().Select(m => own.LocalRowOf(m.Address.NodeId, reason)))
+            .ConfigureAwait(false);
+    }
+
+    private static bool IsUnanswered(Exception e) => e is OperationCanceledException
+        or PgraftException
+        {
+            Code: StatusCode.NoLeader or StatusCode.NotLeader or StatusCode.NotDone
+                or StatusCode.TimedOut or StatusCode.OutcomeUnknown,
+        };
 
     private static ValueTask WriteAsync(ResponseBuilder response, IEnumerable<DatabaseRow> rows)
     {

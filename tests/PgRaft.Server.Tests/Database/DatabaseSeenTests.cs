@@ -144,6 +144,13 @@ public sealed class DatabaseSeenTests
         Assert.Equal(1, scrape["pgraft_database_state{state=\"unknown\"}"]);
         Assert.DoesNotContain("pgraft_database_lag_bytes", scrape.Samples.Keys);
         Assert.DoesNotContain("pgraft_database_is_synchronous", scrape.Samples.Keys);
+
+        var rows = (await cluster.CallAsync(3, RequestCode.Database)).Rows;
+        Assert.Equal(
+            ["1|unknown||||", "2|unknown||||", "3|standby|1|||"],
+            rows.Select(row => string.Join('|', row[..6])));
+        Assert.All(rows, row => Assert.Contains(
+            "no majority", (string?)row[7], StringComparison.Ordinal));
     }
 
     private static async Task<JsonNode> JsonAsync(HostCluster cluster, int nodeId, string path) =>
