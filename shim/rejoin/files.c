@@ -25,15 +25,41 @@
 
 #define OPEN_DIRECTORIES 16
 
+/* So that a note has room for it, and for advice. */
+#define ERROR_BYTES 320
+
+static char kept_error[ERROR_BYTES];
+
+/* For the member's note.  Of several errors the first is the cause. */
+void
+pgraft_keep_error(const char *text)
+{
+	if (kept_error[0] == '\0')
+		strlcpy(kept_error, text, sizeof(kept_error));
+}
+
+/* The first since the last call; empty = there was none. */
+char *
+pgraft_take_error(void)
+{
+	char	   *text = pgraft_make_printable(pstrdup(kept_error));
+
+	kept_error[0] = '\0';
+	return text;
+}
+
 /* Always false. */
 bool
 pgraft_file_failed(const char *action, const char *path)
 {
 	int			reason = errno;
+	char		text[ERROR_BYTES];
 
 	ereport(LOG,
 			(errcode_for_file_access(),
 			 errmsg("pgraft: could not %s \"%s\": %m", action, path)));
+	snprintf(text, sizeof(text), "could not %s \"%s\": %s", action, path, strerror(reason));
+	pgraft_keep_error(text);
 	errno = reason;
 	return false;
 }

@@ -138,9 +138,11 @@ pgraft_check_new_data(const char *directory, const PgraftIdentity *source)
 		found.fork_lsn = pgraft_last_fork(pgraft_read_history(directory, found.timeline));
 	}
 	difference = pgraft_compare_identity(&found, source);
-	if (difference != NULL)
-		ereport(LOG,
-				(errmsg("pgraft: the new data in \"%s\" is not the primary's: %s", directory, difference),
-				 errdetail("It is not used.")));
-	return difference == NULL;
+	if (difference == NULL)
+		return true;
+	ereport(LOG,
+			(errmsg("pgraft: the new data in \"%s\" is not the primary's: %s", directory, difference),
+			 errdetail("It is not used.")));
+	pgraft_keep_error(psprintf("the new data is not the primary's: %s", difference));
+	return false;
 }

@@ -9,7 +9,8 @@
  * Threading: the postmaster, with signals blocked, so that a request to stop is seen as
  * pending.  That ends the program and then the postmaster.
  *
- * On failure: false; the program's output is in the server's log.
+ * On failure: false; the program's output is in the server's log, and its error is kept
+ * for the member's note.
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE				/* memfd_create */
@@ -31,6 +32,13 @@
 #define PROGRAM_POLL_US 1000L
 #define PAUSE_POLLS_A_SECOND 20
 #define NOT_EXECUTED 127
+
+/* A program's standard error, which passes through here on its way to the log. */
+typedef struct Messages
+{
+	int			fd;				/* -1 = they go to the log directly */
+	StringInfoData text;		/* as far as it was passed on */
+} Messages;
 
 /* What postmaster.pid should contain; NULL while nothing removes it. */
 static char *lock_file = NULL;
@@ -125,7 +133,8 @@ end_group_with(const int lifeline[2])
  * another postmaster may open.
  */
 PGRAFT_NORETURN static void
-become_program(const PgraftProgram *program, int output, pid_t parent, const int lifeline[2])
+become_program(const PgraftProgram *program, int output, int errors, pid_t parent,
+			   const int lifeline[2])
 {
 	char	  **argv = palloc0((list_length(program->arguments) + 2) * sizeof(char *));
 	sigset_t	none;
@@ -146,17 +155,49 @@ become_program(const PgraftProgram *program, int output, pid_t parent, const int
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() == parent && freopen("/dev/null", "r", stdin) != NULL &&
 		(output < 0 || dup2(output, STDOUT_FILENO) >= 0) &&
+		(errors < 0 || dup2(errors, STDERR_FILENO) >= 0) &&
 		(program->service == NULL || offer_service(program->service)))
 		execv(argv[0], argv);
 	(void) pgraft_file_failed("execute", argv[0]);
 	_exit(NOT_EXECUTED);
 }
 
+static void
+pass_on(Messages *messages)
+{
+	char		part[4096];
+	ssize_t		size;
+
+	while (messages->fd >= 0 && (size = pread(messages->fd, part, sizeof(part), messages->text.len)) > 0)
+	{
+		appendBinaryStringInfo(&messages->text, part, (int) size);
+		if (write(STDERR_FILENO, part, size) != size)
+			return;
+	}
+}
+
+/* Its first line with an error; all that it has said if that is in another language. */
+static char *
+error_of(const PgraftProgram *program, const char *messages, int status)
+{
+	const char *line = strstr(messages, psprintf("%s: error: ", program->name));
+
+	if (line != NULL)
+		return pnstrdup(line, strcspn(line, "\n"));
+	return messages[0] != '\0' ? pchomp(messages) :
+		psprintf("%s failed: %s", program->name, wait_result_to_str(status));
+}
+
+static bool
+is_server(const PgraftProgram *program)
+{
+	return strcmp(program->name, "postgres") == 0;
+}
+
 /* A single-user server replaces postmaster.pid by its own, so that is put back afterwards only. */
 static bool
-wait_for_program(const PgraftProgram *program, pid_t child)
+wait_for_program(const PgraftProgram *program, pid_t child, Messages *messages)
 {
-	bool		has_lock_file = strcmp(program->name, "postgres") == 0;
 	int			status = 0;
 	pid_t		ended;
 
@@ -165,14 +206,17 @@ wait_for_program(const PgraftProgram *program, pid_t child)
 		if (is_stop_pending(program->must_finish))
 			(void) kill(-child, SIGKILL);
 		pg_usleep(PROGRAM_POLL_US);
-		if (!has_lock_file)
+		if (!is_server(program))
 			keep_lock_file();
+		pass_on(messages);
 	}
 	keep_lock_file();
+	pass_on(messages);
 	if (ended == child && status == 0)
 		return true;
 	pgraft_exit_if_stopped();
 	ereport(LOG, (errmsg("pgraft: %s failed: %s", program->name, wait_result_to_str(status))));
+	pgraft_keep_error(error_of(program, messages->text.data, status));
 	return false;
 }
 
@@ -183,6 +227,7 @@ bool
 pgraft_run_program(const PgraftProgram *program)
 {
 	int			output = program->output == NULL ? -1 : memfd_create("pgraft output", MFD_CLOEXEC);
+	Messages	messages = {.fd = is_server(program) ? -1 : memfd_create("pgraft messages", MFD_CLOEXEC)};
 	pid_t		parent = getpid();
 	int			lifeline[2];
 	bool		has_pipe = (program->output == NULL || output >= 0) && pipe(lifeline) == 0;
@@ -190,8 +235,12 @@ pgraft_run_program(const PgraftProgram *program)
 	bool		is_done;
 
 	if (child == 0)
-		become_program(program, output, parent, lifeline);
-	is_done = child < 0 ? pgraft_file_failed("start", program->name) : wait_for_program(program, child);
+		become_program(program, output, messages.fd, parent, lifeline);
+	initStringInfo(&messages.text);
+	is_done = child < 0 ? pgraft_file_failed("start", program->name) :
+		wait_for_program(program, child, &messages);
+	if (messages.fd >= 0)
+		close(messages.fd);
 	if (has_pipe)
 	{
 		close(lifeline[0]);

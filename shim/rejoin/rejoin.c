@@ -169,12 +169,17 @@ set_aside_and_rewind(Task *task, const PgraftSource *source)
 static PgraftStage
 clone_or_count(Task *task, const PgraftSource *source)
 {
+	char	   *error;
+
+	(void) pgraft_take_error();
 	if (pgraft_clone(source))
 		return PGRAFT_STAGE_PLACE;
+	error = pgraft_take_error();
 	if (++task->failed_copies > 1)
-		task->refusal = pgraft_exists(PGRAFT_ASIDE) ?
-			"the primary's data could not be copied, see the server's log; if there is no room, remove " PGRAFT_ASIDE " in the data directory" :
-			"the primary's data could not be copied, see the server's log";
+		task->refusal = psprintf("the primary's data could not be copied: %s%s",
+								 error[0] != '\0' ? error : "see the server's log",
+								 pgraft_exists(PGRAFT_ASIDE) ?
+								 "; if there is no room, remove " PGRAFT_ASIDE " in the data directory" : "");
 	return PGRAFT_STAGE_CLONE;
 }
 

@@ -20,6 +20,8 @@
 
 /* ---- files.c ---- */
 
+extern void pgraft_keep_error(const char *text);
+extern char *pgraft_take_error(void);
 extern bool pgraft_file_failed(const char *action, const char *path);
 extern bool pgraft_exists(const char *path);
 extern bool pgraft_is_link(const char *path);

@@ -18,9 +18,21 @@ public sealed class CloneTests : ServerTest
         var standby = cluster.Servers[2];
         await MakeStrangeAsync(standby);
         await ScatteredData.AddOthersFilesAsync(standby);
+        string unreadable = Path.Combine(cluster.Servers[1].DataDirectory, "unreadable");
+        await Command.RunAsync("install", "-m", "0", "/dev/null", unreadable);
 
         await standby.StartAsync();
 
+        // A copy that fails says why. Without that file the next one begins at once.
+        await Poll.UntilAsync(
+            "the note has the error",
+            () => cluster.Servers[1].ScalarAsync<bool>(
+                "SELECT EXISTS (SELECT FROM pgraft.cluster WHERE node_id = 2 "
+                + "AND note ~ 'not be copied: pg_basebackup: .*unreadable.*Permission denied$')"));
+        Assert.Matches("(?m)^pg_basebackup: error: .*unreadable", standby.Log());
+        File.Delete(unreadable);
+        File.Delete(Path.Combine(standby.DirectoryBeside, "rejoin.failed"));
+        await standby.WaitForLogAsync("this server can follow the primary now");
         await CheckCopiedAsync(cluster, standby);
         await ScatteredData.CheckOthersFilesAsync(standby);
     }
