@@ -142,6 +142,9 @@ public sealed record DatabaseReport
 
     /// <summary>An operator has had it hand Raft leadership to the present leader.</summary>
     public bool HasChosenLeader { get; init; }
+
+    /// <summary>See <see cref="ServerState.ApiUrl"/>.</summary>
+    public string? ApiUrl { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in
@@ -229,4 +232,4 @@ public readonly record struct MemberToken(int NodeId, ulong Token);
 /// <summary>A member's database for people.</summary>
 public sealed record DatabaseRow(
     int NodeId, string Role, int? Timeline, long? LagBytes, double? LagSeconds, string? Sync,
-    string? Address, string? Note);
+    string? Address, string? Note, string? ApiUrl = null);

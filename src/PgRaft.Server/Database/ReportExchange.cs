@@ -72,6 +72,7 @@ internal static class ReportExchange
                 Problem = OneLine(report.Problem),
                 Waiting = OneLine(report.Waiting),
                 Unfit = OneLine(report.Unfit),
+                ApiUrl = OneLine(report.ApiUrl),
                 Zone = OneLine(report.Zone, FailoverState.MostZoneBytes),
                 Checks = report.Checks?.Select(c => c with { Finding = OneLine(c.Finding) })
                     .ToArray(),

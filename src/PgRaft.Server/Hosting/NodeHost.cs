@@ -58,7 +58,7 @@ internal sealed class NodeHost : IAsyncDisposable
         HostOptions options, NodeFactory createNode, IStatusSink status, ILogSink logs,
         IDatabase? database = null)
     {
-        _database = database;
+        _database = database is null ? null : new AnnouncedDatabase(database, ApiUrl);
         _options = options;
         _latest = options;
         _createNode = createNode;
@@ -368,6 +368,8 @@ internal sealed class NodeHost : IAsyncDisposable
 
     // Asked of a node that serves, when there is an endpoint.
     private string? HttpTrouble() => _http.Trouble;
+
+    private string? ApiUrl() => _http.Served?.ApiUrlOn(_options.Node.Self.Host);
 
     private void LogState() =>
         _logger.StateChanged(_options.Node.Self.NodeId, State.ToString().ToLowerInvariant());

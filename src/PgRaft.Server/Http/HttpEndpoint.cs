@@ -50,6 +50,9 @@ internal sealed class HttpEndpoint(HttpRoutes routes, ILogger logger) : IAsyncDi
     public bool IsServing => Volatile.Read(ref _server) is not null
         && ReferenceEquals(Volatile.Read(ref _served), Volatile.Read(ref _wanted));
 
+    /// <summary>Where it is served as the settings want it; null = it is not.</summary>
+    public HttpOptions? Served => IsServing ? Volatile.Read(ref _served) : null;
+
     /// <summary>Why it is not served as the settings want it; null = it is, or is about to be.
     /// </summary>
     public string? Trouble => Volatile.Read(ref _trouble);

@@ -112,6 +112,11 @@ internal static class PatroniJson
             "primary" or "standby" => "running",
             _ => row.Role,
         });
+        if (row.ApiUrl is not null)
+        {
+            json.WriteString("api_url", row.ApiUrl);
+        }
+
         if (row.Address?.LastIndexOf(':') is > 0 and int colon
             && int.TryParse(row.Address.AsSpan(colon + 1), out int port))
         {

@@ -2,6 +2,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
+using PgRaft.Server.Http;
 using PgRaft.Server.Protocol;
 using PgRaft.Server.Tests.Cluster;
 using PgRaft.Server.Tests.Fakes;
@@ -123,9 +124,22 @@ public sealed class DatabaseSeenTests
                     .Select(m => $"{m!["name"]} {m["role"]} {m["state"]}")),
             all => all == "1 sync_standby streaming, 2 leader running, 3 sync_standby streaming",
             "both standbys stream");
+        Assert.Equal(
+            Enumerable.Range(1, 3).Select(id => $"http://127.0.0.1:{cluster.HttpPort(id)}/patroni"),
+            (await JsonAsync(cluster, 3, "/cluster"))["members"]!.AsArray()
+                .Select(m => (string?)m!["api_url"]));
         var row = Assert.Single((await JsonAsync(cluster, 3, "/history")).AsArray())!;
         Assert.Equal("1 as requested 2", $"{row[0]} {row[2]} {row[4]}");
     }
+
+    [Theory]
+    [InlineData("*", "db2", "http://db2:8008/patroni")]
+    [InlineData("::", "fd00::2", "http://[fd00::2]:8008/patroni")]
+    [InlineData("10.0.1.12", "db2", "http://10.0.1.12:8008/patroni")]
+    [InlineData("127.0.0.1", "db2", null)]
+    public void An_api_url_leads_to_its_member_from_other_hosts(
+        string address, string memberHost, string? url) =>
+        Assert.Equal(url, new HttpOptions(true, address, 8008).ApiUrlOn(memberHost));
 
     [Fact]
     public async Task A_standby_without_a_leader_leaves_the_read_pool_and_knows_no_lag()

@@ -49,7 +49,8 @@ public static class MemberRows
             $"{report.Host}:{report.Port.ToString(CultureInfo.InvariantCulture)}",
             state.Successor == nodeId && report.Note is null
                 ? "takes over"
-                : TroubleOf(reports, state, nodeId, nowMs) ?? waiting);
+                : TroubleOf(reports, state, nodeId, nowMs) ?? waiting,
+            report.ApiUrl);
     }
 
     /// <summary>What is wrong with a member's server; null = nothing.</summary>

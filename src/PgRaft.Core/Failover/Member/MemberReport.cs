@@ -47,6 +47,7 @@ public static class MemberReport
             HasLostPrimary = server is { Role: ServerRole.Standby, IsReceiving: false }
                 && server.RoleUpstream == state?.Primary
                 && IsUnanswered(input.Checks, state.Primary),
+            ApiUrl = server.ApiUrl,
 
             // Restored settings may name the primary of an epoch that the member has left.
             Token = server.RoleUpstream != 0 && server.RoleEpoch < record?.Epoch

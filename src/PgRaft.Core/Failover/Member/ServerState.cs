@@ -150,6 +150,10 @@ public sealed record ServerState
 
     /// <summary>Why it would be a bad primary, for people; null = it would not.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>Where its member answers as Patroni does; null = nowhere that others reach.
+    /// </summary>
+    public string? ApiUrl { get; init; }
 }
 
 /// <summary>Whether a server may commit: one word in its shared memory, which is all 0 after a
