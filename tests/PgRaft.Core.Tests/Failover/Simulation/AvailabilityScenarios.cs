@@ -232,6 +232,21 @@ public sealed class AvailabilityScenarios
     }
 
     [Fact]
+    public void Standbys_whose_checks_are_older_than_their_trouble_replace_no_primary()
+    {
+        var cluster = Start(seed: 24, SyncMode.Strict);
+
+        foreach (var node in cluster.Nodes.Skip(1))
+        {
+            node.DoChecksHang = node.Server.IsDeaf = true;
+        }
+
+        cluster.Run(20_000);
+
+        Assert.Equal(1, cluster.State!.Epoch);
+    }
+
+    [Fact]
     public void A_switchover_waits_for_a_successor_that_is_slow_to_report()
     {
         var cluster = new SimulatedCluster(seed: 23, size: 5);

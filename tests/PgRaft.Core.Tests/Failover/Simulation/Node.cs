@@ -52,6 +52,9 @@ internal sealed class Node
     /// <summary>Whom it takes for the leader, perhaps wrongly.</summary>
     public FakeLeader? Leader { get; set; }
 
+    /// <summary>As with a name server that does not answer: the old results stay.</summary>
+    public bool DoChecksHang { get; set; }
+
     public bool IsOn { get; private set; }
 
     public bool IsFrozen { get; private set; }
@@ -237,7 +240,7 @@ internal sealed class Node
                     || (n.Member is not null && SimulatedCluster.CanReach(this, n)))
                 .Select(n => new DatabaseRow(n.Id, "standby", null, null, null, null, "at", null)),
         ];
-        if (_checks.Begin(up, Server.GetState(), _clock.NowMs))
+        if (_checks.Begin(up, Server.GetState(), _clock.NowMs) && !DoChecksHang)
         {
             Later(member, _clock.Between(5, 50), () =>
             {

@@ -117,6 +117,20 @@ public sealed class RestartScenarios
         Assert.Equal((2, JoinKind.Clone), (cluster.State!.Primary, cluster[3].Server.Replaced));
     }
 
+    // The primary of that epoch may not know yet that it has ended.
+    [Fact]
+    public void A_standby_with_the_settings_of_an_epoch_that_it_has_left_withholds_its_token()
+    {
+        var cluster = new SimulatedCluster(seed: 30);
+        var (server, record) = (cluster[3].Server.GetState(), cluster[3].Record!);
+        ulong TokenIn(long epoch) => MemberReport.Of(3, new MemberInput(
+            cluster.State, server, record with { Epoch = epoch }, cluster.Ids,
+            new MemberSettings(1, "host", 3, "", null), null)).Token;
+
+        Assert.Equal(server.Token, TokenIn(record.Epoch));
+        Assert.NotEqual(server.Token, TokenIn(record.Epoch + 1));
+    }
+
     [Fact]
     public void A_standby_that_was_down_during_a_restart_of_the_primary_only_follows()
     {
