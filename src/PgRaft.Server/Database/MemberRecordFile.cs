@@ -36,13 +36,19 @@ internal static class MemberRecordFile
         }
     }
 
-    public static void Write(this MemberRecord record, string directory) =>
-        Write(record, directory, FileName);
+    public static void Write(this MemberRecord record, string directory)
+    {
+        record.WriteTimelines(directory);
+        WriteJson(record, Path.Combine(directory, FileName));
+    }
 
     /// <summary>Prepares what it will be once the server has the primary's data
     /// (rejoin.c).</summary>
-    public static void WriteNext(this MemberRecord record, string directory) =>
-        Write(record, directory, FileName + ".next");
+    public static void WriteNext(this MemberRecord record, string directory)
+    {
+        WriteTimelines(record.History, directory, areRegistered: true);
+        WriteJson(record, Path.Combine(directory, FileName + ".next"));
+    }
 
     public static void Delete(string directory)
     {
@@ -50,26 +56,26 @@ internal static class MemberRecordFile
         File.Delete(Path.Combine(directory, FileName));
     }
 
-    /// <summary>A record forgets the timelines that its server has not reached, but their forks
-    /// stay.</summary>
-    public static void WriteTimelines(this MemberRecord record, string directory)
+    public static void WriteTimelines(this MemberRecord record, string directory) => WriteTimelines(
+        record.Following.Count > 0 ? record.Following : record.History, directory,
+        areRegistered: record.Following.Count > 0);
+
+    // A record forgets the timelines that its server has not reached, but their forks stay. Only
+    // the registered history shows that a later timeline was abandoned.
+    private static void WriteTimelines(
+        IReadOnlyList<Timeline> timelines, string directory, bool areRegistered)
     {
-        var timelines = record.Following.Count > 0 ? record.Following : record.History;
         string path = Path.Combine(directory, TimelinesName);
         byte[] text = Encoding.ASCII.GetBytes(string.Concat(timelines.Select(t => string.Create(
             CultureInfo.InvariantCulture,
             $"{t.Number} {t.StartLsn >> 32:X}/{(uint)t.StartLsn:X}\n"))));
-        if (!DurableFile.Read(path).AsSpan().StartsWith(text))
+        var known = DurableFile.Read(path).AsSpan();
+        if (!(areRegistered ? known.SequenceEqual(text) : known.StartsWith(text)))
         {
             DurableFile.Write(path, text);
         }
     }
 
-    private static void Write(MemberRecord record, string directory, string name)
-    {
-        record.WriteTimelines(directory);
-        DurableFile.Write(
-            Path.Combine(directory, name),
-            JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));
-    }
+    private static void WriteJson(MemberRecord record, string path) => DurableFile.Write(
+        path, JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));
 }

@@ -50,6 +50,34 @@ public sealed class MemberRecordTests : IDisposable
             System.IO.File.ReadAllText(Path.Combine(_directory, "timelines")));
     }
 
+    // The archive has its history file, at which a standby would aim and fail to start.
+    [Theory]
+    [InlineData("rewound", "1 0/0\n")]
+    [InlineData("following", "1 0/0\n")]
+    [InlineData("reported", "1 0/0\n2 0/40\n")]
+    public void A_timeline_is_forgotten_once_the_registered_history_lacks_it(
+        string change, string expected)
+    {
+        Timeline[] registered = [new(1, -1, 0)];
+        var record = new MemberRecord { History = [.. registered, new(2, 4, 64)] };
+        record.Write(_directory);
+
+        if (change == "rewound")
+        {
+            (record with { History = registered }).WriteNext(_directory);
+        }
+        else
+        {
+            (record with
+            {
+                History = registered,
+                Following = change == "following" ? registered : [],
+            }).Write(_directory);
+        }
+
+        Assert.Equal(expected, System.IO.File.ReadAllText(Path.Combine(_directory, "timelines")));
+    }
+
     [Fact]
     public void A_damaged_file_is_never_taken_for_none()
     {
