@@ -57,6 +57,24 @@ public sealed class TwinTimelineTests
         Assert.Equal([First], saved.Record.History);
     }
 
+    [Fact]
+    public void A_standby_that_is_promoted_by_hand_still_has_the_timeline_that_it_followed()
+    {
+        var promoted = Standby with
+        {
+            Role = ServerRole.Primary,
+            EndLsn = 210,
+            Timelines = [.. Standby.Timelines, new Timeline(3, 0, 200)],
+        };
+        var input = InputOf(promoted, Registered);
+        var record = input.Record! with { History = [First], Following = [First, Registered] };
+
+        var saved = Assert.IsType<MemberOrder.Save>(
+            new MemberState(3).Step(input with { Record = record }, 1));
+
+        Assert.Equal([First, Registered], saved.Record.History);
+    }
+
     private static MemberInput InputOf(ServerState server, Timeline remembered) => new(
         State, server, new MemberRecord { SystemId = 7, Epoch = 3, History = [First, remembered] },
         [1, 2, 3], new MemberSettings(1, "c", 5432, ""));

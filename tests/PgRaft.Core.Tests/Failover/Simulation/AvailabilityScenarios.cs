@@ -246,11 +246,17 @@ public sealed class AvailabilityScenarios
         Assert.Equal(1, cluster.State!.Epoch);
     }
 
-    [Fact]
-    public void A_switchover_waits_for_a_successor_that_is_slow_to_report()
+    // The other standby can take its place only if it happens to have all the WAL.
+    [Theory]
+    [InlineData(23)]
+    [InlineData(24)]
+    [InlineData(25)]
+    [InlineData(26)]
+    [InlineData(27)]
+    public void A_switchover_waits_for_a_successor_that_is_slow_to_report(int seed)
     {
-        var cluster = new SimulatedCluster(seed: 23, size: 5);
-        cluster.MakeLeader(cluster[5]);
+        var cluster = new SimulatedCluster(seed);
+        cluster.MakeLeader(cluster[3]);
 
         cluster.Order(o => o.SwitchOver(2));
         cluster.Until("the epoch ends", () => cluster.State!.Phase == EpochPhase.Vacant);
