@@ -1,7 +1,8 @@
-// A browser (Debian's chromium, headless) on one page, driven by Playwright.
+// A browser (Debian's chromium, headless) on one page, driven by Playwright. To start one costs
+// more than most tests do, so all share its process; each page has storage and a cache of its own.
 //
 // Threading: one test, one command at a time. Failure: Playwright's exceptions, which name the
-// command; an error or a warning in the page's console is a failure when the browser is closed.
+// command; an error or a warning in the page's console is a failure when the page is closed.
 using System.Collections.Concurrent;
 using Microsoft.Playwright;
 
@@ -14,14 +15,12 @@ internal sealed class Browser : IAsyncDisposable
     // The page asks for its data every two seconds, and shows five of them in some pictures.
     private const float ExpectLimitMs = 60_000;
 
-    private readonly ConcurrentQueue<string> _complaints = new();
-    private readonly IPlaywright _playwright;
-    private readonly IBrowser _browser;
+    private static readonly Lazy<Task<IBrowser>> Shared = new(() => Task.Run(LaunchAsync));
 
-    private Browser(IPlaywright playwright, IBrowser browser, IPage page)
+    private readonly ConcurrentQueue<string> _complaints = new();
+
+    private Browser(IPage page)
     {
-        _playwright = playwright;
-        _browser = browser;
         Page = page;
         page.Console += (_, message) =>
         {
@@ -48,19 +47,13 @@ internal sealed class Browser : IAsyncDisposable
         string url, string? script = null, int width = 1200, int height = 1100,
         ColorScheme scheme = ColorScheme.Light, bool mayLoseServer = false)
     {
-        Assertions.SetDefaultExpectTimeout(ExpectLimitMs);
-        var playwright = await Playwright.CreateAsync();
-        var browser = await playwright.Chromium.LaunchAsync(new BrowserTypeLaunchOptions
-        {
-            ExecutablePath = InstalledTool.Find(Program),
-            Args = ["--no-sandbox", "--disable-gpu"],
-        });
+        var browser = await Shared.Value;
         var page = await browser.NewPageAsync(new BrowserNewPageOptions
         {
             ViewportSize = new ViewportSize { Width = width, Height = height },
             ColorScheme = scheme,
         });
-        var opened = new Browser(playwright, browser, page) { MayLoseServer = mayLoseServer };
+        var opened = new Browser(page) { MayLoseServer = mayLoseServer };
         if (script is not null)
         {
             await page.AddInitScriptAsync(script);
@@ -70,14 +63,31 @@ internal sealed class Browser : IAsyncDisposable
         return opened;
     }
 
+    private static async Task<IBrowser> LaunchAsync()
+    {
+        Assertions.SetDefaultExpectTimeout(ExpectLimitMs);
+        var playwright = await Playwright.CreateAsync();
+        var browser = await playwright.Chromium.LaunchAsync(new BrowserTypeLaunchOptions
+        {
+            ExecutablePath = InstalledTool.Find(Program),
+            Args = ["--no-sandbox", "--disable-gpu"],
+        });
+        TestRun.AtEnd(() =>
+        {
+            // After an interrupt it is gone already, and that is no error.
+            Task.WaitAny([Task.Run(() => browser.CloseAsync())], Poll.DefaultDeadline);
+            playwright.Dispose();
+        });
+        return browser;
+    }
+
     private bool IsLoss(string text) =>
         MayLoseServer && text.StartsWith("Failed to load resource", StringComparison.Ordinal);
 
-    /// <summary>Closes the browser.</summary>
+    /// <summary>Closes the page.</summary>
     public async ValueTask DisposeAsync()
     {
-        await _browser.CloseAsync();
-        _playwright.Dispose();
+        await Page.Context.CloseAsync();
         Assert.Empty(_complaints);
     }
 }
