@@ -277,19 +277,26 @@ check_test_lists()
     return "$bad"
 }
 
-# Builds for tests leave them out, and `dotnet format` does not run the SDK's.
+# Builds for tests leave them out.  Layout and names are among what they check (.editorconfig).
 check_analyzers()
 {
     RunAnalyzers=true DOTNET_TieredPGO=0 dotnet build PgRaft.sln -c Release --nologo -v quiet \
         --artifacts-path "$PGRAFT_ROOT/artifacts/analyzed"
 }
 
-# What a build does not check: line ends, the order of usings, and names.
+# What the analyzers do not check: line ends, the encoding, and the order of usings.
 check_format()
 {
-    dotnet format whitespace --folder --verify-no-changes --include src/ tests/ --exclude tests/abi '**/obj/' &&
-        DOTNET_TieredPGO=0 RunAnalyzers=true dotnet format style PgRaft.sln --verify-no-changes --severity warn \
-            --diagnostics IDE1006 --exclude tests/abi
+    local file bad=0
+    local -a files
+    mapfile -t files < <(sources '*.cs' -- src tests)
+    LC_ALL=C no_match $'\r|^\xef\xbb\xbf' "${files[@]}" || bad=1
+    LC_ALL=C.UTF-8 grep -naxv '.*' "${files[@]}" && bad=1
+    for file in "${files[@]}"; do
+        [ -z "$(tail -c 1 "$file")" ] || { echo "$file: its last line does not end"; bad=1; }
+    done
+    LC_ALL=C awk -f build/using-order.awk "${files[@]}" || bad=1
+    return "$bad"
 }
 
 run_check()
