@@ -7,14 +7,14 @@
 # others, all without the trait Category=slow.  `make test-all` runs the rest, and the other tiers.
 
 # In each lane, tiers run in this order.
-readonly EVERYDAY_TIERS=(unit engine server abi regress cluster)
+readonly EVERYDAY_TIERS=(regress abi unit engine server cluster)
 readonly SLOW_TIERS=(unit engine server cluster chaos upgrade versions packages build verify)
 readonly LONG_TIERS=(unit engine cluster)
 
 # These have no timer that a busy processor could make late, and run in a lane of their own beside the
 # others.  Those run one after the other: their members elect a new leader when they wait too long.
 # shellcheck disable=SC2034
-readonly BACKGROUND_TIERS=(unit packages build verify)
+readonly BACKGROUND_TIERS=(regress abi unit packages build verify)
 
 # On two cores, builds included.
 # shellcheck disable=SC2034

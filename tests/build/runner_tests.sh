@@ -16,15 +16,16 @@ runner_tree()
     stand_in tree/build/stage.sh "echo staged >>'$PWD/events'; echo /staged/bin"
 }
 
-# Each of the two tiers ends only when the other has begun.
+# Each of the first two tiers ends only when the other has begun.
 test_lanes_run_side_by_side_with_one_stage_and_a_failure_in_either_counts()
 {
     local meet="touch '$PWD'/\$me; timeout 60 sh -c \"until [ -e '$PWD'/\$other ]; do sleep 0.1; done\""
     runner_tree
-    stand_in tree/tests/regress/run.sh "me=a other=b; $meet && [ \$PGRAFT_BINDIR = /staged/bin ] &&
-        echo '2 passed, 0 failed, 1 skipped'"
+    stand_in tree/tests/timers/run.sh "me=a other=b; $meet && echo '1 passed, 0 failed, 1 skipped'"
     stand_in tree/tests/packages/run.sh "me=b other=a; $meet && echo '3 passed, 1 failed, 0 skipped'"
-    refuse '5 passed, 1 failed, 1 skipped' tree/build/test.sh --tier regress --tier packages
+    stand_in tree/tests/regress/run.sh "[ \$PGRAFT_BINDIR = /staged/bin ] &&
+        echo '1 passed, 0 failed, 0 skipped'"
+    refuse '5 passed, 1 failed, 1 skipped' tree/build/test.sh --tier timers --tier packages --tier regress
     [[ $output == *'FAILED: packages'* ]] || fail "does not name the tier"
     [ "$(cat events)" = staged ] || fail "staged: $(cat events)"
 }
