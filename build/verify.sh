@@ -287,14 +287,12 @@ check_analyzers()
 # What the analyzers do not check: line ends, the encoding, and the order of usings.
 check_format()
 {
-    local file bad=0
+    local bad=0
     local -a files
     mapfile -t files < <(sources '*.cs' -- src tests)
     LC_ALL=C no_match $'\r|^\xef\xbb\xbf' "${files[@]}" || bad=1
     LC_ALL=C.UTF-8 grep -naxv '.*' "${files[@]}" && bad=1
-    for file in "${files[@]}"; do
-        [ -z "$(tail -c 1 "$file")" ] || { echo "$file: its last line does not end"; bad=1; }
-    done
+    LC_ALL=C grep -Pzl '[^\n]\z' "${files[@]}" | sed 's/$/: its last line does not end/' | grep . && bad=1
     LC_ALL=C awk -f build/using-order.awk "${files[@]}" || bad=1
     return "$bad"
 }
