@@ -1,5 +1,6 @@
 // pgraft_failover(true) in an epoch that is vacant because the reports do not cover all commits.
 using PgRaft.Core.Failover;
+using PgRaft.Server.Database;
 using PgRaft.Server.Tests.Fakes;
 
 using Xunit;
@@ -18,6 +19,7 @@ public sealed class ForcedFailoverTests
     {
         await using var script = new ScriptedLeader(Vacant);
         await script.HearAsync(script.Promise(1, 10), script.Promise(2, 50), script.Promise(3, 70));
+        await StayVacantAsync(Permits.LongestMs);
 
         var order = ForceAsync(script);
         await script.HearAsync(script.Promise(3, 70), script.Primary(3));
@@ -32,6 +34,7 @@ public sealed class ForcedFailoverTests
     {
         await using var script = new ScriptedLeader(Vacant with { Mode = mode });
         await script.HearAsync(script.Promise(1, 10), script.Promise(2, 50), script.Promise(3, 70));
+        await StayVacantAsync(Permits.LongestMs);
 
         _ = ForceAsync(script);
         await script.HearAsync(script.Promise(3, 70), script.Primary(3));
@@ -40,20 +43,26 @@ public sealed class ForcedFailoverTests
     }
 
     [Theory]
-    [InlineData(0, 0)]
+    [InlineData(0, Permits.LongestMs)]
     [InlineData(1, 5100)]
     public async Task A_standby_that_still_replays_is_waited_for(int priority, int vacantMs)
     {
         await using var script = new ScriptedLeader(Vacant);
         var replaying = script.Standby(3) with { Priority = priority };
         await script.HearAsync(script.Promise(1, 10), script.Promise(2, 50), replaying);
-        long orderMs = Environment.TickCount64 + vacantMs;
-        await Eventually.TrueAsync(() => Environment.TickCount64 >= orderMs, "the epoch is old");
+        await StayVacantAsync(vacantMs);
 
         _ = ForceAsync(script);
         await script.HearAsync(replaying, script.Promise(3, 70), script.Primary(3));
 
         Assert.Equal(3, script.State.Primary);
+    }
+
+    // The last primary, node 4, does not report. Nobody is appointed while it may have a permit.
+    private static Task StayVacantAsync(int durationMs)
+    {
+        long endMs = DatabaseLeader.NowMs + durationMs;
+        return Eventually.TrueAsync(() => DatabaseLeader.NowMs >= endMs, "the epoch is old");
     }
 
     private static Task ForceAsync(ScriptedLeader script) =>

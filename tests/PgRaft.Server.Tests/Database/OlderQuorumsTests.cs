@@ -14,6 +14,7 @@ public sealed class OlderQuorumsTests
         await using var script = new ScriptedLeader(
             ScriptedLeader.Running.Ended(1).Appointed(2, next));
 
+        await script.HearAsync(script.Promise(1, 100));
         await script.HearAsync(script.Primary(2) with { InForce = QuorumText.Of(next) });
         await script.HearAsync(script.Standby(3));
 

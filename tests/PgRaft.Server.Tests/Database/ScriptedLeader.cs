@@ -78,6 +78,9 @@ internal sealed class ScriptedLeader : IAsyncDisposable
     public DatabaseReport Primary(int id, params int[] followers) => Standby(id) with
     {
         Epoch = Node.StateMachine.Failover?.Epoch ?? 0,
+        ReportedEpoch = Node.StateMachine.Failover is { Phase: EpochPhase.Promoting } state
+            ? state.Epoch
+            : 0,
         Role = ServerRole.Primary,
         History = [First],
         InForce = QuorumText.Of(Node.StateMachine.Failover?.Quorums[^1]),

@@ -285,7 +285,7 @@ internal sealed class Node
                 Server.SetTokens(tokens);
                 break;
             case MemberOrder.Promote:
-                Server.Promote(_clock.Chance(3) ? 5000 : 150);
+                Server.Promote(_clock.Chance(_cluster.SlowPromotionPercent) ? 5000 : 150);
                 break;
             case MemberOrder.EndSessions:
                 Server.EndSessions();

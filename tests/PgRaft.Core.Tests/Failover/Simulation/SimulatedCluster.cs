@@ -57,6 +57,9 @@ internal sealed class SimulatedCluster
     /// <summary>How many of a hundred orders and messages take up to a second.</summary>
     public int SlowPercent { get; set; }
 
+    /// <summary>How many of a hundred promotions take seconds.</summary>
+    public int SlowPromotionPercent { get; set; } = 3;
+
     /// <summary>Turns that are due at once come so late at least: most of them find nothing.
     /// </summary>
     public int LeastPauseMs { get; set; } = MemberState.BusyPauseMs;

@@ -53,7 +53,10 @@ public sealed class ZoneScenarios
         foreach (int[] lost in losses)
         {
             var cluster = new SimulatedCluster(
-                lost.Sum(), zones.Length, mode, standbys, DefaultMs, zones: zones);
+                lost.Sum(), zones.Length, mode, standbys, DefaultMs, zones: zones)
+            {
+                SlowPromotionPercent = 0,
+            };
             cluster.Nodes.SingleOrDefault(n => n.Id == down)?.Kill();
             cluster.Run(5000);
             bool isPredicted = cluster.Raft.Survives(lost);
