@@ -158,7 +158,7 @@ public sealed class CloneTests : ServerTest
         Keep(cluster.Servers);
         var standby = cluster.Servers[3];
 
-        await standby.ExecuteAsync("SELECT pg_promote()");
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
 
         await standby.WaitForLogAsync("pgraft: this server can follow the primary now");
         await cluster.FollowedAsync(cluster.Servers[1]);

@@ -103,7 +103,7 @@ public sealed class ManagedFailoverTests : ServerTest
         var cluster = await ClusterAsync();
         await using var load = await InsertLoad.StartAsync(cluster);
 
-        await cluster.Servers[2].ExecuteAsync("SELECT pg_promote()");
+        await cluster.Servers[2].ExecuteAsync("SELECT pg_promote(wait => false)");
 
         await cluster.Servers[2].WaitForLogAsync("this server becomes a standby");
         await cluster.FollowedAsync(cluster.Servers[1]);

@@ -54,7 +54,7 @@ public sealed class SupervisorTests : ServerTest
                     "SELECT count(*) FROM pg_stat_replication"),
                 count => count == 2);
             int process = PostmasterOf(server);
-            await server.ExecuteAsync("SELECT pg_promote()");
+            await server.ExecuteAsync("SELECT pg_promote(wait => false)");
             await server.WaitForLogAsync("this server can follow the primary now");
 
             await Poll.UntilAsync(

@@ -11,6 +11,7 @@ public sealed class DatabaseColumnTests : ServerTest
     [ValuesOf(
         "pgraft.cluster", "node_id", "role", "timeline", "lag_bytes", "lag", "sync", "address",
         "note")]
+    [ValuesOf("pgraft_node")]
     public async Task Each_server_has_its_role_and_how_far_it_is_behind()
     {
         var cluster = await ManagedCluster.StartAsync();
