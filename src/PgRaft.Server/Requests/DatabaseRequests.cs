@@ -171,12 +171,10 @@ internal sealed class DatabaseRequests(
             .ConfigureAwait(false);
     }
 
-    private static bool IsUnanswered(Exception e) => e is OperationCanceledException
-        or PgraftException
-        {
-            Code: StatusCode.NoLeader or StatusCode.NotLeader or StatusCode.NotDone
-                or StatusCode.TimedOut or StatusCode.OutcomeUnknown,
-        };
+    private static bool IsUnanswered(Exception e) =>
+        e is OperationCanceledException
+        || (e as PgraftException)?.Code is StatusCode.NoLeader or StatusCode.NotLeader
+            or StatusCode.NotDone or StatusCode.TimedOut or StatusCode.OutcomeUnknown;
 
     private static ValueTask WriteAsync(ResponseBuilder response, IEnumerable<DatabaseRow> rows)
     {
