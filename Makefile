@@ -97,9 +97,11 @@ endif
 
 override ARTIFACTS := $(TOP)/artifacts
 ifdef NEXT
-# Beside the real build: what stands for the next release in tests of upgrades.
+# Beside the real build: what stands for the next release in tests of upgrades.  Nobody measures
+# it, and optimising it would take longer than those tests.
 override ARTIFACTS := $(TOP)/artifacts/next
-CORE_OPTIONS := -p:PgRaftNextVersion=true --artifacts-path $(ARTIFACTS)/dotnet
+CORE_OPTIONS := -p:PgRaftNextVersion=true -p:Optimize=false -p:DebugType=none \
+	--artifacts-path $(ARTIFACTS)/dotnet
 export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.3"'
 endif
 RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)

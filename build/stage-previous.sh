@@ -33,9 +33,11 @@ unpack()
     mv "$TREE.new" "$TREE"
 }
 
+# Not optimised, as the stand-in for the next release.
 make_previous()
 {
     RunAnalyzers=false MAKEFLAGS='' make -C "$TREE" --no-print-directory \
+        CORE_OPTIONS='-p:Optimize=false -p:DebugType=none' \
         PG_CONFIG="$(command -v "$PG_CONFIG" | xargs -d '\n' realpath -s)" "$@" >&2
 }
 
