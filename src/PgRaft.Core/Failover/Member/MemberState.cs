@@ -121,6 +121,8 @@ public sealed class MemberState
     /// <returns>What is left to do in this turn.</returns>
     public IReadOnlyList<MemberOrder> OnAnswer(DatabaseAnswer answer, FailoverState? state)
     {
+        // A standby joins a new primary only once the leader has told of it.
+        PauseMs = answer.PrimaryTimeline == Answer.PrimaryTimeline ? PauseMs : 0;
         (Answer, _toldEpoch) = (answer, _asked.ReportedEpoch);
         MemberOrder[] orders = _asked.MayCommit && answer.PermitEpoch != 0
             && answer.PermitEpoch == _asked.Epoch && answer.PermitEpoch == state?.Epoch
