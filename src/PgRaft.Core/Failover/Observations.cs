@@ -75,8 +75,15 @@ public sealed record MemberObservation
     /// <summary>WAL that it has, and has not replayed.</summary>
     public long BacklogBytes { get; init; }
 
+    /// <summary>What it has found when it tried to connect to the others; null = nothing.</summary>
+    public UpstreamCheck[]? Checks { get; init; }
+
     /// <summary>Whether it would take over at once.</summary>
     public bool IsReady => Priority > 0 && Unfit is null && !IsDelayed;
+
+    /// <summary>Whether it would get another server's WAL, as far as is known.</summary>
+    public bool WouldFollow(int nodeId) =>
+        !IsDelayed && Checks?.Any(c => c.NodeId == nodeId && c.HasFailed) != true;
 }
 
 /// <summary>The primary of a running epoch as it has described itself.</summary>

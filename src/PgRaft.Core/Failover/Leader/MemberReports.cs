@@ -167,6 +167,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             HasForeignWal = report.HasForeignWal,
             IsDelayed = report.IsDelayed,
             Unfit = report.Unfit ?? WhyUnreachable(state, nodeId, nowMs),
+            Checks = report.Checks,
             BacklogBytes = report.Role == ServerRole.Standby
                 ? Math.Max(0, (long)(report.EndLsn - report.ReplayedLsn))
                 : 0,

@@ -60,7 +60,8 @@ public static class SurvivalCheck
         };
         return LeaderDecision.MayReplacePrimary(state, after) && candidates.Length > 0
             && candidates.All(m => m is { Priority: > 0, Unfit: null }
-                && QuorumChoice.Of(state, m.NodeId, standbys.Where(s => !s.IsDelayed)) is not null);
+                && QuorumChoice.Of(state, m.NodeId, standbys.Where(s => s.WouldFollow(m.NodeId)))
+                    is not null);
     }
 
     private static bool IsUp(FailoverState state, LeaderObservations seen, MemberObservation m) =>

@@ -127,6 +127,20 @@ public sealed class AvailabilityScenarios
         Assert.Equal("node 2 or 3; not node 1", $"{cluster.Raft.GetStatus().Survives}");
     }
 
+    [Theory]
+    [InlineData(SyncMode.Sync, "any one server")]
+    [InlineData(SyncMode.Strict, "node 2 or 3; not node 1")]
+    public void A_loss_is_not_survived_if_commits_would_wait_for_a_standby_that_is_refused(
+        SyncMode mode, string survives)
+    {
+        var cluster = Start(seed: 12, mode);
+
+        cluster[2].Server.RefusedId = 3;
+        cluster.Until("it is found", () => cluster.Row(3).Note is not null);
+
+        Assert.Equal(survives, $"{cluster.Raft.GetStatus().Survives}");
+    }
+
     [Fact]
     public void A_primary_that_takes_no_connections_hands_over()
     {

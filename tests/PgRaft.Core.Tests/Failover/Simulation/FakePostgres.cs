@@ -65,6 +65,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     /// <summary>It gets no WAL, whomever it follows.</summary>
     public bool IsDeaf { get; set; }
 
+    /// <summary>Node id of a server that its pg_hba.conf lacks; 0 = none.</summary>
+    public int RefusedId { get; set; }
+
     /// <summary>Its standbys stay connected, and get no WAL.</summary>
     public bool HasHangingSenders { get; set; }
 
@@ -314,7 +317,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     private void Receive()
     {
-        if (IsDeaf)
+        if (IsDeaf || (_source is not null && cluster[_source.Id].Server.RefusedId == node.Id))
         {
             Disconnect();
         }

@@ -255,7 +255,7 @@ internal sealed class Node
 
     private Reach ReachOf(Node other) =>
         !SimulatedCluster.CanReach(this, other) || other.Server.IsClosed ? Reach.None
-        : Server.IsDeaf ? Reach.Refused
+        : Server.IsDeaf || other.Server.RefusedId == Id ? Reach.Refused
         : Reach.Complete;
 
     private void Execute(MemberOrder order)
