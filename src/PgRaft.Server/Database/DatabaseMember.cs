@@ -29,6 +29,7 @@ internal sealed class DatabaseMember(
     private readonly UpstreamChecks _checks = new(nodeOptions.Self.NodeId);
     private readonly SemaphoreSlim _turn = new(1, 1);
     private readonly RepeatedError _error = new(logger);
+    private readonly StatusLog _statusLog = new(logger);
     private volatile MemberState _member = new(nodeOptions.Self.NodeId);
     private volatile DatabaseOptions _options = options;
     private volatile FailoverState? _seenState;
@@ -206,6 +207,7 @@ internal sealed class DatabaseMember(
             }
 
             Volatile.Write(ref _answeredMs, database.NowMs);
+            _statusLog.Write(answer.Status, ask.Report, database.NowMs);
             if (_seenState is { IsSteady: true } && !input.Server.IsEnding
                 && _checks.Begin(answer.Members ?? [], input.Server, database.NowMs))
             {

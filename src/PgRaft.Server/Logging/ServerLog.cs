@@ -101,6 +101,12 @@ internal static partial class ServerLog
     [LoggerMessage(2072, LogLevel.Warning, "history: {Change}")]
     public static partial void DatabaseChangedByFault(this ILogger logger, object change);
 
+    [LoggerMessage(2073, LogLevel.Warning, "state of the database: {State}: {Reason}")]
+    public static partial void DatabaseInTrouble(this ILogger logger, string state, string reason);
+
+    [LoggerMessage(2074, LogLevel.Information, "the database is healthy again")]
+    public static partial void DatabaseHealthy(this ILogger logger);
+
     [LoggerMessage(2071, LogLevel.Information,
         "this server is the primary, and hands Raft leadership to node {NodeId}")]
     public static partial void LeadsElsewhere(this ILogger logger, int nodeId);
