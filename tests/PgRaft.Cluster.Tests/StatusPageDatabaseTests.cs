@@ -62,6 +62,12 @@ public sealed class StatusPageDatabaseTests : StatusPageTest
         await HeadlineAsync(page, "no-primary", "bad", "No primary: node 2 has no permit");
         await first.KillAsync();
         await HeadlineAsync(page, "unknown", "bad", "Not known here: this member has had no");
+        Assert.Contains(
+            "knows only its own server",
+            Assert.Single(await page.EvaluateAsync<string[]>(Rows, "databases")),
+            StringComparison.Ordinal);
+        Assert.Equal(0, await page.Locator("#node dt:text-is('May act as leader') + .bad")
+            .CountAsync());
     }
 
     private static async Task HeadlineAsync(IPage page, string name, string kind, string text)

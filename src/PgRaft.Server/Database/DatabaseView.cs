@@ -46,8 +46,10 @@ internal sealed record DatabaseView(
         : IsStandby && State.Quorums[^1] is { Needed: > 0 } quorum
             && quorum.Standbys.Contains(SelfId);
 
-    /// <summary>All members as the leader has heard them; empty = not known.</summary>
-    public IReadOnlyList<DatabaseRow> Members => Current?.Members ?? [];
+    /// <summary>All members as the leader has heard them; without a leader, only this one.
+    /// </summary>
+    public IReadOnlyList<DatabaseRow> Members =>
+        Current?.Members ?? [LocalRowOf(SelfId, "no leader answers")];
 
     public DatabaseStatus Status => Current?.Status ?? new DatabaseStatus(
         DatabaseState.Unknown,

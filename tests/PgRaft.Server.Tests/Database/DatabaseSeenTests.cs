@@ -92,6 +92,11 @@ public sealed class DatabaseSeenTests
             answer => answer.Rows.Length == 3 && answer.Rows[2][7] is string note
                 && note.Contains("it receives no WAL", StringComparison.Ordinal),
             "it is said");
+        await Eventually.GetAsync(
+            () => Task.FromResult(cluster.Log(1).Records),
+            all => all.Any(r => r.EventId == 2073
+                && r.Text.Contains("node 3: it receives no WAL", StringComparison.Ordinal)),
+            "the primary logs it");
     }
 
     [Fact]
@@ -165,6 +170,8 @@ public sealed class DatabaseSeenTests
             rows.Select(row => string.Join('|', row[..6])));
         Assert.All(rows, row => Assert.Contains(
             "no majority", (string?)row[7], StringComparison.Ordinal));
+        var own = Assert.Single((await JsonAsync(cluster, 3, "/cluster"))["members"]!.AsArray())!;
+        Assert.Equal("3 replica running", $"{own["name"]} {own["role"]} {own["state"]}");
     }
 
     private static async Task<JsonNode> JsonAsync(HostCluster cluster, int nodeId, string path) =>
