@@ -28,8 +28,9 @@ internal static class ListenErrors
                     + "port."),
             SocketError.AddressNotAvailable => (
                 "it is not an address of this machine",
-                "Set pgraft.listen_address to one that is, or to *. pgraft.address is where the "
-                + "other members connect to, and is used if pgraft.listen_address is empty."),
+                "Set pgraft.address to this host's own address: it may have been copied from "
+                + "another member. If the others reach it by an address that it does not have, set "
+                + "pgraft.listen_address to one that it has, or to *."),
             SocketError.AccessDenied => (
                 "permission denied",
                 "Ports below 1024 need a privilege. Choose a higher one."),

@@ -112,7 +112,10 @@ internal sealed class TlsIdentity
             // A peer that expects no TLS takes it for garbage, and closes. And whatever else a
             // library of cryptography throws is the end of this connection only.
             await tls.DisposeAsync().ConfigureAwait(false);
-            throw new IOException($"TLS: {e.Message} Is pgraft.tls_enabled on at both ends?", e);
+            throw new IOException(
+                $"TLS: {e.Message} Is the port a member's pgraft.port, not PostgreSQL's? "
+                    + "Is pgraft.tls_enabled on at both ends?",
+                e);
         }
         catch
         {
