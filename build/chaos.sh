@@ -18,6 +18,10 @@ main()
     trap remove_temporary_stage EXIT
     PGRAFT_BINDIR=$("$PGRAFT_ROOT/build/stage.sh") || die "staging failed"
     export PGRAFT_BINDIR
+    if [[ " $* " == *" --host-losses"* ]] && [ -z "${PGRAFT_PSQL:-}" ]; then
+        PGRAFT_PSQL=$(dirname "$("$PGRAFT_ROOT/build/postgres.sh" 18)")/psql
+        export PGRAFT_PSQL
+    fi
     say "chaos: building"
     dotnet build "$project" -c Release --nologo -v q >&2 || exit 2
     "$project/bin/Release/net10.0/PgRaft.Chaos" "$@" || status=$?

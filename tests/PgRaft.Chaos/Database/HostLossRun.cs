@@ -1,7 +1,8 @@
 // Measures how long clients wait when whole hosts are lost, with the defaults of a new cluster.
 //
 // A host is lost when its packets are dropped and its processes killed, so no connection is reset.
-// The clients are psql with the manual's connection string, a new one every 100 ms. The limits are
+// The clients are psql with the manual's connection string, a new one every 100 ms; the string for
+// quiet networks needs the psql of PostgreSQL 16 or later, which PGRAFT_PSQL names. The limits are
 // for an idle machine.
 // Threading: one task, beside the load. Failure: what does not happen in time throws.
 using System.Diagnostics;
@@ -15,11 +16,18 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
         "connect_timeout=2 tcp_user_timeout=1000 keepalives_idle=1 keepalives_interval=1";
 
     private const string Quiet = "SELECT pgraft_configure_failover(failover_after => '500 ms')";
+    private const string QuietTimeout = "tcp_user_timeout=300";
     private const int ClientMs = 100;
+    private const int Threads = 64;
+
+    private static readonly string Psql = Environment.GetEnvironmentVariable("PGRAFT_PSQL")
+        ?? Path.Combine(TestRun.BinDirectory, "psql");
 
     /// <returns>0 when all limits are kept, else 1.</returns>
     public static async Task<int> RunAsync(int times, string output, Action<string> show)
     {
+        // Each client that waits holds threads, and the pool adds one only every half second.
+        ThreadPool.SetMinThreads(Threads, Threads);
         bool isMet = true;
         void Report(string what, TimeLimits limits, IEnumerable<double> seconds)
         {
@@ -33,8 +41,9 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
             Report("the primary's host", new(2.0, 2.5), await run.MeasureAsync(times, PrimaryOf));
             await (await run.SettledAsync()).ExecuteAsync(Quiet);
             Report(
-                "the same with failover_after = 500 ms", new(0.8, 1.2),
-                await run.MeasureAsync(times, PrimaryOf, "tcp_user_timeout=300"));
+                "the same with failover_after = 500 ms, hosts in random order", new(0.8, 1.2),
+                await run.MeasureAsync(
+                    times, PrimaryOf, $"{QuietTimeout} load_balance_hosts=random"));
         });
         await WithClusterAsync(5, "AABBC", output, async run => Report(
             "of 2 + 2 + 1, the primary and each other server in turn", new(Longest: 5),
@@ -144,8 +153,7 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
     private static async Task InsertAsync(string connection, TaskCompletionSource<long> first)
     {
         var result = await Command.TryRunAsync(
-            Path.Combine(TestRun.BinDirectory, "psql"), "-X", "-c", "INSERT INTO probe VALUES (1)",
-            connection);
+            Psql, "-X", "-c", "INSERT INTO probe VALUES (1)", connection);
         if (result.Status == 0)
         {
             first.TrySetResult(Stopwatch.GetTimestamp());
