@@ -1,5 +1,5 @@
-// Writes the database's headline to this server's log when it has changed, so that each wait has its
-// reason there too. What lasts only a moment is the usual course of a change, and is left out.
+// Writes the database's headline to this server's log when it has changed, so that each wait has
+// its reason there too. What lasts only a moment is the usual course of a change, and is left out.
 // Threading: the member's loop. Failure: none.
 using Microsoft.Extensions.Logging;
 
