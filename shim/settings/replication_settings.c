@@ -8,24 +8,29 @@
  * password, which PostgreSQL shows wherever it shows the setting: so the setting holds a
  * masked text, and the real one travels as the hook's "extra".  And release 1.1 started
  * with any value, so an invalid one must not stop a start: it then counts as empty, and
- * is a finding.
+ * is a finding.  Which parameters there are, only this server's libpq knows.
  *
  * Threading: the main thread of any process.
  *
  * On failure: at a reload or in ALTER SYSTEM the value is refused, with the cause and
- * without the value.
+ * without the value.  Without libpq any name of a parameter is accepted.
  */
 #include "settings/settings.h"
+
+#include <dlfcn.h>
+
+#include "postmaster/postmaster.h"
 
 #define WHITE_SPACE " \t\n\r\f\v"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
 #define MAX_PORT 65535
 #define MAX_ZONE_BYTES 63
+#define MAX_SHOWN_NAME_BYTES 63
 
 /* What a check hook hands to its assign hook. */
 typedef struct CheckedValue
 {
-	const char *problem;		/* a constant; NULL = the value is valid */
+	const char *problem;		/* behind the text; NULL = the value is valid */
 	bool		has_secret;
 	char		text[FLEXIBLE_ARRAY_MEMBER];
 } CheckedValue;
@@ -35,6 +40,15 @@ bool		pgraft_conninfo_has_secret = false;
 const char *pgraft_conninfo_problem = NULL;
 const char *pgraft_address_problem = NULL;
 
+static bool
+is_among(const char *name, size_t length, const char *const *names, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (strlen(names[i]) == length && strncmp(name, names[i], length) == 0)
+			return true;
+	return false;
+}
+
 /* Whether a parameter of libpq is a password or a key. */
 static bool
 is_secret(const char *name, size_t length)
@@ -43,10 +57,74 @@ is_secret(const char *name, size_t length)
 		"password", "sslpassword", "oauth_client_secret", "scram_client_key", "scram_server_key"
 	};
 
-	for (size_t i = 0; i < lengthof(secrets); i++)
-		if (strlen(secrets[i]) == length && strncmp(name, secrets[i], length) == 0)
+	return is_among(name, length, secrets, lengthof(secrets));
+}
+
+/*
+ * Whether libpq has such a parameter; "otherwise" if it cannot be asked.
+ *
+ * The WAL receiver's library brings the libpq along that will get the parameters.  It is
+ * opened without load_file, which raises errors, and stays open, as all of PostgreSQL's do.
+ */
+static bool
+is_parameter(const char *name, size_t length, bool otherwise)
+{
+	static void *library = NULL;
+	void	   *(*parse) (const char *conninfo, char **error);
+	void		(*free_options) (void *options);
+	void		(*free_error) (void *error);
+	char		text[MAXPGPATH];
+	char	   *error = NULL;
+	void	   *options;
+	bool		is_known;
+
+	snprintf(text, sizeof(text), "%s/libpqwalreceiver.so", pkglib_path);
+	if (library == NULL && (library = dlopen(text, RTLD_NOW)) == NULL)
+		return otherwise;
+	if ((*(void **) &parse = dlsym(library, "PQconninfoParse")) == NULL ||
+		(*(void **) &free_options = dlsym(library, "PQconninfoFree")) == NULL ||
+		(*(void **) &free_error = dlsym(library, "PQfreemem")) == NULL)
+		return otherwise;
+	snprintf(text, sizeof(text), "%.*s=''", (int) Min(length, MAX_SHOWN_NAME_BYTES), name);
+	options = parse(text, &error);
+
+	/* A failure without a message is a lack of memory. */
+	is_known = options != NULL || (error == NULL && otherwise);
+	free_options(options);
+	free_error(error);
+	return is_known;
+}
+
+/*
+ * Whether a comma in a value was meant to separate parameters; libpq takes it for a part
+ * of the value.  A password may end with one, and it does no harm in what pgraft replaces.
+ */
+static bool
+has_separating_comma(const char *name, size_t name_length, const char *value, size_t length)
+{
+	static const char *const replaced[] = {"host", "port", "application_name"};
+
+	if (length == 0 || value[0] == '\'')
+		return false;
+	for (size_t i = 0; i < length; i++)
+	{
+		const char *next = value + i + 1;
+		size_t		next_length = value[i] == ',' ? strspn(next, NAME_CHARACTERS) : 0;
+
+		if (next_length > 0 && next[next_length] == '=' && is_parameter(next, next_length, false))
 			return true;
-	return false;
+	}
+	return value[length - 1] == ',' && !is_secret(name, name_length) &&
+		!is_among(name, name_length, replaced, lengthof(replaced));
+}
+
+/* What follows a password without quotes may be its second word, and is not named. */
+static const char *
+describe_unknown(const char *name, size_t length, bool may_be_secret)
+{
+	if (may_be_secret)
+		return "libpq does not know the parameter after a password. A password with spaces needs single quotes.";
+	return psprintf("libpq has no parameter \"%.*s\".", (int) Min(length, MAX_SHOWN_NAME_BYTES), name);
 }
 
 /* Finds the end of a value, by libpq's rules; returns what is wrong with it, or NULL. */
@@ -84,11 +162,13 @@ append_parameter(StringInfo text, const char *name, size_t name_length,
 
 /*
  * Writes the parameters with one blank between them, as they are and masked; returns
- * what is wrong with them, or NULL.  No cause quotes the text: any part may be a password.
+ * what is wrong with them, or NULL.  No cause quotes a value: any may be a password.
  */
 static const char *
 clean_conninfo(const char *at, StringInfo clean, StringInfo masked)
 {
+	bool		may_be_secret = false;
+
 	for (at += strspn(at, WHITE_SPACE); *at != '\0'; at += strspn(at, WHITE_SPACE))
 	{
 		const char *name = at;
@@ -105,6 +185,11 @@ clean_conninfo(const char *at, StringInfo clean, StringInfo masked)
 		at += strspn(at, WHITE_SPACE);
 		if ((problem = scan_value(at, &length)) != NULL)
 			return problem;
+		if (!is_parameter(name, name_length, true))
+			return describe_unknown(name, name_length, may_be_secret);
+		if (has_separating_comma(name, name_length, at, length))
+			return "Parameters are separated by spaces, not by commas.";
+		may_be_secret = is_secret(name, name_length) && *at != '\'';
 		append_parameter(clean, name, name_length, at, length);
 		if (is_secret(name, name_length))
 			append_parameter(masked, name, name_length, PGRAFT_MASK, strlen(PGRAFT_MASK));
@@ -159,6 +244,7 @@ take_value(const char *name, char **newval, void **extra, const char *problem,
 {
 	CheckedValue *checked;
 	char	   *copy;
+	size_t		problem_size = problem == NULL ? 0 : strlen(problem) + 1;
 
 	if (problem != NULL)
 	{
@@ -174,7 +260,7 @@ take_value(const char *name, char **newval, void **extra, const char *problem,
 				 errdetail("%s", problem)));
 		shown = real = "";
 	}
-	checked = pgraft_guc_malloc(offsetof(CheckedValue, text) + strlen(real) + 1);
+	checked = pgraft_guc_malloc(offsetof(CheckedValue, text) + strlen(real) + 1 + problem_size);
 	copy = pgraft_guc_malloc(strlen(shown) + 1);
 	if (checked == NULL || copy == NULL)
 	{
@@ -184,7 +270,8 @@ take_value(const char *name, char **newval, void **extra, const char *problem,
 		GUC_check_errmsg("out of memory");
 		return false;
 	}
-	checked->problem = problem;
+	checked->problem = problem == NULL ? NULL :
+		memcpy(checked->text + strlen(real) + 1, problem, problem_size);
 	checked->has_secret = strcmp(shown, real) != 0;
 	memcpy(checked->text, real, strlen(real) + 1);
 	memcpy(copy, shown, strlen(shown) + 1);

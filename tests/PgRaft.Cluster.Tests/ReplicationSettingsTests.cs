@@ -16,10 +16,24 @@ public sealed class ReplicationSettingsTests : ServerTest
         (Conninfo, "password=''made-up", "no closing quote"),
         (Conninfo, @"password=made-up\", "backslash"),
         (Conninfo, "password=made-up\u0001", "control character"),
+        (Conninfo, "user=u sslmod=require password=made-up", "no parameter \"sslmod\""),
+        (Conninfo, "password=''made-up'' sslmod=require", "no parameter \"sslmod\""),
+        (Conninfo, "password=two made_up=words", "the parameter after a password"),
+        (Conninfo, "user=u,password=made-up", "not by commas"),
+        (Conninfo, "user=u, passfile=f", "not by commas"),
         (Address, "db1:port", "The port is not"),
         (Address, "db1:65536", "The port is not"),
         (Address, "two words:5432", "not a host name"),
         (Address, "[::1]:5432", "not a host name"),
+    ];
+
+    // Commas that separate no parameters, or that do no harm.
+    private static readonly string[] Valid =
+    [
+        "password=made-up, user=u",
+        "password=made-up,x=y",
+        "options=''-c a=b,user=c,'' user=u",
+        "host=a,b, port=1, application_name=n, user=u",
     ];
 
     [Fact]
@@ -52,6 +66,7 @@ public sealed class ReplicationSettingsTests : ServerTest
             var error = await server.ErrorOfAsync($"ALTER SYSTEM SET {name} = '{value}'");
             Assert.Equal("22023", error.SqlState);
             Assert.Contains(cause, error.Detail, StringComparison.Ordinal);
+            Assert.DoesNotContain("made", error.Detail, StringComparison.Ordinal);
         }
 
         Assert.Contains($"\"{Conninfo}\" changed", server.Log(), StringComparison.Ordinal);
@@ -75,6 +90,20 @@ public sealed class ReplicationSettingsTests : ServerTest
         await server.ReloadAsync();
         await ShownAsync(server, Conninfo, "user=u|");
         await ShownAsync(server, Address, "|");
+
+        server.Settings[Conninfo] = "'user=v sslmod=require password=made-up'";
+        await server.ReloadAsync();
+        await server.WaitForLogAsync("no parameter \"sslmod\"");
+        await ShownAsync(server, Conninfo, "user=u|");
+        await server.RestartAsync();
+        await ShownAsync(server, Conninfo, "|critical");
+        Assert.Contains("\"sslmod\"", await server.ScalarAsync<string>(
+            $"SELECT advice FROM pgraft.settings_check WHERE name = '{Conninfo}'"));
+        foreach (string value in Valid)
+        {
+            await server.ExecuteAsync($"ALTER SYSTEM SET {Conninfo} = '{value}'");
+        }
+
         Assert.DoesNotContain("made-up", server.Log(), StringComparison.Ordinal);
     }
 
