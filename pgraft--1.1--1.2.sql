@@ -74,6 +74,12 @@ COMMENT ON FUNCTION pgraft_node(anycompatible) IS
 REVOKE ALL ON FUNCTION pgraft_node(anycompatible) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgraft_node(anycompatible) TO pgraft_monitor;
 
+-- The port is that of pgraft.port's default unless it is given.  Grants and the comment stay.
+
+CREATE OR REPLACE FUNCTION pgraft_add_node(node_id integer, address text, port integer DEFAULT 7001)
+	RETURNS boolean
+	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
+
 -- Two views lead to other functions now.  They go to whoever had the old ones.
 
 DO $$

@@ -16,6 +16,8 @@ FROM unnest(ARRAY[
 
 -- Already there, not there, the last one.
 SELECT test.outcome($$SELECT pgraft_add_node(1, '127.0.0.1', 7001)$$) AS already_member;
+SELECT test.outcome($$SELECT pgraft_add_node('1', '127.0.0.1')$$) AS without_port,
+	pg_get_function_arguments('pgraft_add_node'::regproc) AS arguments;
 SELECT test.outcome('SELECT pgraft_remove_node(9)') AS no_member;
 SELECT test.outcome($$SELECT pgraft_update_node(9, '127.0.0.1', 7009)$$) AS no_member_to_move;
 SELECT test.outcome('SELECT pgraft_remove_node(1)') AS last_member;
