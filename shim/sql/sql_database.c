@@ -29,6 +29,10 @@
 /* More is usually a number that was meant as milliseconds. */
 #define LONG_FAILOVER_MS 60000
 
+/* As in the core: FailoverState.cs and Permits.cs. */
+#define DEFAULT_FAILOVER_MS 1500
+#define PERMIT_MS(failover_ms) ((failover_ms) * 3 / 4)
+
 /* Less than a page of WAL is usually a number that was meant as megabytes. */
 #define SMALL_LAG_BYTES 8192
 
@@ -213,6 +217,19 @@ pgraft_maintenance(PG_FUNCTION_ARGS)
 	PG_RETURN_TIMESTAMPTZ(pgraft_timestamp_of_unix_us(until_us));
 }
 
+/* No permit is renewed while the members elect a Raft leader. */
+static void
+report_short_permit(int64 failover_ms)
+{
+	if (failover_ms >= DEFAULT_FAILOVER_MS || PERMIT_MS(failover_ms) >= pgraft_election_timeout_ms)
+		return;
+	ereport(NOTICE,
+			(errmsg("pgraft: each loss of the Raft leader now pauses commits for the election"),
+			 errdetail("The primary's permit lasts %d ms, three quarters of failover_after, and \"pgraft.election_timeout\" is %d ms.",
+					   (int) PERMIT_MS(failover_ms), pgraft_election_timeout_ms),
+			 errhint("To avoid that pause, lower \"pgraft.election_timeout\" on all members too, or raise failover_after.")));
+}
+
 Datum
 pgraft_configure_failover(PG_FUNCTION_ARGS)
 {
@@ -243,6 +260,8 @@ pgraft_configure_failover(PG_FUNCTION_ARGS)
 				(errmsg("pgraft: a primary that fails is now replaced only after %s",
 						DatumGetCString(DirectFunctionCall1(interval_out, PG_GETARG_DATUM(2)))),
 				 errhint("Give a unit, as in '1500 ms': a number alone means seconds.")));
+	if (!PG_ARGISNULL(2))
+		report_short_permit(milliseconds_of(PG_GETARG_INTERVAL_P(2)));
 	if (!PG_ARGISNULL(3) && PG_GETARG_INT64(3) > 0 && PG_GETARG_INT64(3) < SMALL_LAG_BYTES)
 		ereport(WARNING,
 				(errmsg("pgraft: max_lag is now only %d bytes", (int) PG_GETARG_INT64(3)),

@@ -61,7 +61,8 @@ public sealed class DatabaseColumnTests : ServerTest
                 max_lag_bytes
             FROM pgraft.failover
             """;
-        var cluster = await ManagedCluster.StartAsync();
+        var cluster = await ManagedCluster.StartAsync(
+            configure: s => s.Settings["pgraft.election_timeout"] = s.NodeId == 2 ? "2s" : "1s");
         Keep(cluster.Servers);
         var server = cluster.Servers[1];
         Assert.Equal(["1|running|1||sync|1|00:00:03||16777216"], await server.RowsAsync(Rules));
@@ -87,5 +88,22 @@ public sealed class DatabaseColumnTests : ServerTest
         Assert.Equal(
             ["strict|1000"],
             await server.RowsAsync("SELECT mode, max_lag_bytes FROM pgraft.get_failover()"));
+
+        // The permit is below this member's election timeout, and shorter than by default.
+        Assert.Empty(await NoticesAsync(cluster.Servers[2], "1500 ms"));
+        Assert.Empty(await NoticesAsync(server, "1334 ms"));
+        Assert.Equal(
+            ["NOTICE: pgraft: each loss of the Raft leader now pauses commits for the election"],
+            await NoticesAsync(server, "1333 ms"));
+    }
+
+    private static async Task<List<string>> NoticesAsync(TestServer server, string failoverAfter)
+    {
+        var notices = new List<string>();
+        await using var session = await server.OpenAsync();
+        session.Notice += (_, e) => notices.Add($"{e.Notice.Severity}: {e.Notice.MessageText}");
+        await session.ExecuteAsync(
+            $"SELECT pgraft_configure_failover(failover_after => '{failoverAfter}')");
+        return notices;
     }
 }
