@@ -39,8 +39,8 @@ char	   *pgraft_tls_ca_file = "";
 
 bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
+char	   *pgraft_replication_address = "";
 
-static char *replication_address = "";
 static char *zone = "";
 static char *masked_conninfo = "";
 static int	authenticate_members = PGRAFT_KEY_AUTO;
@@ -236,7 +236,7 @@ define_replication(GucStringAssignHook assign_role)
 				&pgraft_manage_replication, PGC_SIGHUP, NULL);
 	DefineCustomStringVariable("pgraft.replication_address",
 							   "Address (host:port) at which standbys reach this server; empty means pgraft.address and port.",
-							   NULL, &replication_address, "", PGC_SIGHUP, 0,
+							   NULL, &pgraft_replication_address, "", PGC_SIGHUP, 0,
 							   pgraft_check_replication_address,
 							   pgraft_assign_replication_address, NULL);
 	DefineCustomStringVariable("pgraft.replication_conninfo",
@@ -312,7 +312,7 @@ pgraft_fill_config(PgraftConfig *config)
 	config->findings = pgraft_judge_settings(&config->findings_count);
 	config->database_dir = DataDir;
 	config->manage_replication = pgraft_manage_replication;
-	config->replication_address = replication_address;
+	config->replication_address = pgraft_replication_address;
 	config->replication_conninfo = pgraft_replication_conninfo;
 	config->zone = zone;
 	config->failover_priority = failover_priority;

@@ -22,6 +22,7 @@
 #include "postmaster/postmaster.h"
 #include "replication/slot.h"
 #include "replication/walsender.h"
+#include "utils/varlena.h"
 
 /* Two standbys, and one that is copied. */
 #define NEEDED_SENDERS 3
@@ -114,6 +115,34 @@ is_too_old(void)
 	return false;
 }
 
+/* The host that this member gives the others for replication, or a directory of sockets. */
+static char *
+replication_host(void)
+{
+	char	   *host = pstrdup(pgraft_replication_address[0] != '\0' ?
+							   pgraft_replication_address : pgraft_address);
+	char	   *colon = strchr(host, ':');
+
+	if (colon != NULL && colon == strrchr(host, ':'))
+		*colon = '\0';
+	return host;
+}
+
+/* Whether PostgreSQL certainly does not listen there.  No name is looked up. */
+static bool
+is_deaf_at(const char *host)
+{
+	List	   *addresses;
+	ListCell   *cell;
+
+	if (host[0] == '/' || !SplitGUCList(pstrdup(ListenAddresses), ',', &addresses))
+		return false;
+	foreach(cell, addresses)
+		if (is_loopback(host) || !is_loopback(lfirst(cell)))
+			return false;
+	return true;
+}
+
 /* What a member of a managed database needs of PostgreSQL. */
 static void
 check_replication(FindingList *list)
@@ -126,6 +155,9 @@ check_replication(FindingList *list)
 		{is_too_old(), {
 			"server_version", "critical", "with this minor release a standby can fail to follow a new primary",
 		"Install at least PostgreSQL 14.16, 15.11, 16.7 or 17.3, and restart."}},
+		{is_deaf_at(replication_host()), {
+			"listen_addresses", "critical", "no standby can follow this server: it does not listen on the address that it gives for replication",
+		"Add the host of \"pgraft.replication_address\", or of \"pgraft.address\" if that is empty, and restart."}},
 		{wal_level < WAL_LEVEL_REPLICA, {
 			"wal_level", "critical", "no standby can follow this server",
 		"Set it to replica or logical, and restart."}},
@@ -149,6 +181,9 @@ check_replication(FindingList *list)
 		"Switch it on, and restart; or switch on data checksums with pg_checksums."}},
 		{!fullPageWrites, {
 			"full_page_writes", "warning", "pg_rewind refuses this server, so it is copied as a whole if it has diverged",
+		"Switch it on, and reload."}},
+		{!enableFsync, {
+			"fsync", "warning", "this server confirms commits that are not on its disk, and a power failure can corrupt its data",
 		"Switch it on, and reload."}},
 		{synchronous_commit <= SYNCHRONOUS_COMMIT_LOCAL_FLUSH, {
 			"synchronous_commit", "warning", "in all modes, commits are acknowledged to clients before a standby has them",

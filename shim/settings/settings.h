@@ -73,6 +73,8 @@ extern PgraftFinding *pgraft_judge_settings(int32 *count);
 extern char *pgraft_replication_conninfo;
 extern bool pgraft_conninfo_has_secret;
 
+extern char *pgraft_replication_address;
+
 /* Why the value that the server has started with is ignored; NULL = it is not. */
 extern const char *pgraft_conninfo_problem;
 extern const char *pgraft_address_problem;

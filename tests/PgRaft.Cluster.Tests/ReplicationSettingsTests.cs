@@ -107,6 +107,39 @@ public sealed class ReplicationSettingsTests : ServerTest
         Assert.DoesNotContain("made-up", server.Log(), StringComparison.Ordinal);
     }
 
+    // The server is in no cluster, so nobody connects to these addresses.
+    [Fact]
+    public async Task A_server_that_listens_only_on_loopback_cannot_be_followed_from_elsewhere()
+    {
+        var server = await NewServerAsync();
+        server.Settings["pgraft.manage_replication"] = "on";
+        server.Settings["listen_addresses"] = $"'localhost, {server.Place.Address}'";
+        await server.StartNewAsync("WAITING");
+        await ShownAsync(server, "fsync", "|warning");
+        await ShownAsync(server, "listen_addresses");
+
+        foreach (string loopback in new[] { "localhost:5433", "::1", "/run/postgresql" })
+        {
+            await GiveAsync("db1:5433", "|critical");
+            await GiveAsync(loopback);
+        }
+
+        server.Settings["listen_addresses"] = $"'{server.Place.Address},192.0.2.1'";
+        server.Settings["fsync"] = "on";
+        server.Settings[Address] = "db1";
+        await server.RestartAsync();
+        await ShownAsync(server, "listen_addresses");
+        await ShownAsync(server, "fsync");
+
+        async Task GiveAsync(string address, params string[] rows)
+        {
+            server.Settings[Address] = $"'{address}'";
+            await server.ReloadAsync();
+            await ShownAsync(server, Address, $"{address}|");
+            await ShownAsync(server, "listen_addresses", rows);
+        }
+    }
+
     [Fact]
     [Trait("Category", "slow")]
     public async Task A_standby_logs_in_with_a_password_that_was_saved_with_a_line_break()
@@ -141,10 +174,10 @@ public sealed class ReplicationSettingsTests : ServerTest
         }
     }
 
-    private static async Task ShownAsync(TestServer server, string name, string row) =>
+    private static async Task ShownAsync(TestServer server, string name, params string[] shown) =>
         await Poll.UntilAsync(
-            $"{name} is shown as {row}",
+            $"{name} is shown as [{string.Join(' ', shown)}]",
             () => server.RowsAsync(
                 $"SELECT value, severity FROM pgraft.settings_check WHERE name = '{name}'"),
-            rows => rows.SequenceEqual([row]));
+            rows => rows.SequenceEqual(shown));
 }

@@ -15,6 +15,16 @@ SELECT * FROM pgraft.endpoint_health;
 SELECT name, value, severity, finding FROM pgraft.settings_check
 WHERE name NOT LIKE 'pgraft.%' ORDER BY name;
 
+-- Nobody could follow this server, which has no TCP socket.
+ALTER SYSTEM SET pgraft.manage_replication = on;
+SELECT pg_reload_conf();
+SELECT test.poll($$EXISTS (SELECT FROM pgraft.settings_check WHERE name = 'fsync')$$) AS managed;
+SELECT name, value, severity, finding, advice FROM pgraft.settings_check
+WHERE name IN ('fsync', 'listen_addresses') ORDER BY name;
+ALTER SYSTEM RESET pgraft.manage_replication;
+SELECT pg_reload_conf();
+SELECT test.poll($$NOT EXISTS (SELECT FROM pgraft.settings_check WHERE name = 'fsync')$$) AS unmanaged;
+
 SELECT statement, test.outcome('SELECT ' || statement) AS outcome
 FROM unnest(ARRAY[
 	$$pgraft_kv_put('key', 'value')$$,
