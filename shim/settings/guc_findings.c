@@ -22,6 +22,7 @@
 #include "postmaster/postmaster.h"
 #include "replication/slot.h"
 #include "replication/walsender.h"
+#include "settings/minor_releases.h"
 #include "utils/varlena.h"
 
 /* Two standbys, and one that is copied. */
@@ -102,19 +103,6 @@ pgraft_server_version(void)
 	return atoi(GetConfigOption("server_version_num", false, false));
 }
 
-/* The minor releases before these lack a fix for standbys with a part of the last WAL record. */
-static bool
-is_too_old(void)
-{
-	static const int first_good[] = {140016, 150011, 160007, 170003};
-	int			version = pgraft_server_version();
-
-	for (size_t i = 0; i < lengthof(first_good); i++)
-		if (version / 10000 == first_good[i] / 10000)
-			return version < first_good[i];
-	return false;
-}
-
 /* The host that this member gives the others for replication, or a directory of sockets. */
 static char *
 replication_host(void)
@@ -152,7 +140,7 @@ check_replication(FindingList *list)
 		bool		is_wrong;
 		PgraftFinding finding;
 	}			rules[] = {
-		{is_too_old(), {
+		{pgraft_is_too_old(pgraft_server_version()), {
 			"server_version", "critical", "with this minor release a standby can fail to follow a new primary",
 		"Install at least PostgreSQL 14.16, 15.11, 16.7 or 17.3, and restart."}},
 		{is_deaf_at(replication_host()), {
