@@ -360,7 +360,7 @@ typedef struct PgraftDatabase
 	int32_t		has_checkpoint; /* 0 or 1: of a primary, on this timeline */
 	int32_t		committing;		/* transactions between the gate's two looks */
 	int32_t		sessions;		/* of clients */
-	int32_t		port;			/* of PostgreSQL */
+	int32_t		port;			/* of PostgreSQL, as standbys reach it */
 	int32_t		is_ending;		/* 0 or 1: the server stops or restarts, or its
 								 * postmaster is gone */
 	int32_t		crashes;		/* within the last minute */

@@ -240,7 +240,7 @@ pgraft_look_at_database(PgraftDatabase *seen)
 	seen->committing = (int32) pg_atomic_read_u32(&gate->committing);
 	seen->sessions = pgraft_signal_sessions(0);
 	seen->token = pgraft_own_token();
-	seen->port = PostPortNumber;
+	seen->port = pgraft_replication_port();
 	seen->server_version = pgraft_server_version();
 	seen->has_settings_error = pgraft_has_settings_error();
 	seen->crashes = pgraft_count_crashes();

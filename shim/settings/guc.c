@@ -39,8 +39,8 @@ char	   *pgraft_tls_ca_file = "";
 
 bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
-char	   *pgraft_replication_address = "";
 
+static char *shown_address = "";
 static char *zone = "";
 static char *masked_conninfo = "";
 static int	authenticate_members = PGRAFT_KEY_AUTO;
@@ -236,7 +236,7 @@ define_replication(GucStringAssignHook assign_role)
 				&pgraft_manage_replication, PGC_SIGHUP, NULL);
 	DefineCustomStringVariable("pgraft.replication_address",
 							   "Address (host:port) at which standbys reach this server; empty means pgraft.address and port.",
-							   NULL, &pgraft_replication_address, "", PGC_SIGHUP, 0,
+							   NULL, &shown_address, "", PGC_SIGHUP, 0,
 							   pgraft_check_replication_address,
 							   pgraft_assign_replication_address, NULL);
 	DefineCustomStringVariable("pgraft.replication_conninfo",

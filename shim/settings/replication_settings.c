@@ -27,6 +27,10 @@
 #define MAX_ZONE_BYTES 63
 #define MAX_SHOWN_NAME_BYTES 63
 
+#define NOT_A_PORT "The port is not a number from 1 to 65535."
+#define NOT_A_HOST "The host is not a host name or an IP address of one machine, without spaces."
+#define NOT_IN_BRACKETS "Brackets enclose an IPv6 address, as in \"[2001:db8::1]:5432\"."
+
 /* What a check hook hands to its assign hook. */
 typedef struct CheckedValue
 {
@@ -36,9 +40,13 @@ typedef struct CheckedValue
 } CheckedValue;
 
 char	   *pgraft_replication_conninfo = "";
+char	   *pgraft_replication_address = "";
 bool		pgraft_conninfo_has_secret = false;
 const char *pgraft_conninfo_problem = NULL;
 const char *pgraft_address_problem = NULL;
+
+/* That of an address in brackets; 0 = there is none. */
+static int	bracketed_port = 0;
 
 static bool
 is_among(const char *name, size_t length, const char *const *names, size_t count)
@@ -209,9 +217,29 @@ is_port(const char *text)
 		atoi(text) >= 1 && atoi(text) <= MAX_PORT;
 }
 
-/* As clean_conninfo.  An IPv6 address has more than one colon, and no port. */
+/* Takes the brackets and the port off an IPv6 address; returns what is wrong, or NULL. */
 static const char *
-clean_address(const char *given, StringInfo clean)
+strip_brackets(StringInfo address)
+{
+	char	   *end = strchr(address->data, ']');
+
+	if (end == NULL || (end[1] != '\0' && end[1] != ':') ||
+		memchr(address->data, ':', end - address->data) == NULL)
+		return NOT_IN_BRACKETS;
+	if (end[1] == ':' && !is_port(end + 2))
+		return NOT_A_PORT;
+	address->len = (int) (end - address->data) - 1;
+	memmove(address->data, address->data + 1, address->len);
+	address->data[address->len] = '\0';
+	return pgraft_is_host(address->data, address->len) ? NULL : NOT_A_HOST;
+}
+
+/*
+ * As clean_conninfo; "real" is for the core, which knows no brackets.  Without them an
+ * IPv6 address has more than one colon, and no port.
+ */
+static const char *
+clean_address(const char *given, StringInfo clean, StringInfo real)
 {
 	const char *colon;
 
@@ -220,11 +248,14 @@ clean_address(const char *given, StringInfo clean)
 		clean->data[--clean->len] = '\0';
 	if (clean->len == 0)
 		return NULL;
+	appendStringInfoString(real, clean->data);
+	if (clean->data[0] == '[')
+		return strip_brackets(real);
 	colon = strchr(clean->data, ':');
 	if (colon == NULL || colon != strrchr(clean->data, ':'))
 		colon = clean->data + clean->len;
 	else if (!is_port(colon + 1))
-		return "The port is not a number from 1 to 65535.";
+		return NOT_A_PORT;
 	for (const char *at = clean->data; at < colon; at++)
 		if (pgraft_is_control_character(*at))
 			return "It contains a line break or another control character.";
@@ -232,7 +263,7 @@ clean_address(const char *given, StringInfo clean)
 	/* A directory of Unix sockets, for servers on one machine. */
 	if (clean->data[0] == '/' || pgraft_is_host(clean->data, colon - clean->data))
 		return NULL;
-	return "The host is not a host name or an IP address of one machine, without spaces or brackets.";
+	return NOT_A_HOST;
 }
 
 /*
@@ -315,23 +346,38 @@ bool
 pgraft_check_replication_address(char **newval, void **extra, GucSource source)
 {
 	StringInfoData clean;
+	StringInfoData real;
 	const char *problem;
 	bool		is_taken;
 
 	initStringInfo(&clean);
-	problem = clean_address(*newval, &clean);
+	initStringInfo(&real);
+	problem = clean_address(*newval, &clean, &real);
 	is_taken = take_value("pgraft.replication_address", newval, extra, problem,
-						  clean.data, clean.data);
+						  clean.data, real.data);
 	if (!is_taken)
 		GUC_check_errhint(PGRAFT_ADDRESS_ADVICE);
 	pfree(clean.data);
+	pfree(real.data);
 	return is_taken;
 }
 
 void
 pgraft_assign_replication_address(const char *newval, void *extra)
 {
-	pgraft_address_problem = ((CheckedValue *) extra)->problem;
+	CheckedValue *checked = extra;
+	const char *end = newval[0] == '[' ? strstr(newval, "]:") : NULL;
+
+	pgraft_replication_address = checked->text;
+	pgraft_address_problem = checked->problem;
+	bracketed_port = end == NULL ? 0 : atoi(end + 2);
+}
+
+/* Where standbys reach this server if pgraft_replication_address has no port. */
+int
+pgraft_replication_port(void)
+{
+	return bracketed_port != 0 ? bracketed_port : PostPortNumber;
 }
 
 /* Names are listed with commas, and shown in databases of any encoding. */

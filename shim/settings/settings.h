@@ -73,6 +73,7 @@ extern PgraftFinding *pgraft_judge_settings(int32 *count);
 extern char *pgraft_replication_conninfo;
 extern bool pgraft_conninfo_has_secret;
 
+/* Without the brackets and the port of an IPv6 address, which the setting itself has. */
 extern char *pgraft_replication_address;
 
 /* Why the value that the server has started with is ignored; NULL = it is not. */
@@ -84,6 +85,7 @@ extern bool pgraft_check_zone(char **newval, void **extra, GucSource source);
 extern bool pgraft_check_replication_address(char **newval, void **extra, GucSource source);
 extern void pgraft_assign_replication_conninfo(const char *newval, void *extra);
 extern void pgraft_assign_replication_address(const char *newval, void *extra);
+extern int	pgraft_replication_port(void);
 
 /* What no line of a configuration file may hold; a tab does no harm. */
 static inline bool

@@ -24,7 +24,11 @@ public sealed class ReplicationSettingsTests : ServerTest
         (Address, "db1:port", "The port is not"),
         (Address, "db1:65536", "The port is not"),
         (Address, "two words:5432", "not a host name"),
-        (Address, "[::1]:5432", "not a host name"),
+        (Address, "[::1]:0", "The port is not"),
+        (Address, "[::1]5432", "Brackets"),
+        (Address, "[::1:5432", "Brackets"),
+        (Address, "[db1]:5432", "Brackets"),
+        (Address, "[::]:5432", "not a host name"),
     ];
 
     // Commas that separate no parameters, or that do no harm.
@@ -118,7 +122,7 @@ public sealed class ReplicationSettingsTests : ServerTest
         await ShownAsync(server, "fsync", "|warning");
         await ShownAsync(server, "listen_addresses");
 
-        foreach (string loopback in new[] { "localhost:5433", "::1", "/run/postgresql" })
+        foreach (string loopback in new[] { "localhost:5433", "[::1]:5433", "/run/postgresql" })
         {
             await GiveAsync("db1:5433", "|critical");
             await GiveAsync(loopback);

@@ -43,6 +43,16 @@ public sealed class UpstreamTests : ServerTest
         cluster.Servers[3].Settings["pgraft.replication_conninfo"] = "'user=follower'";
         await cluster.Servers[3].ReloadAsync();
         await FoundAsync(cluster.Servers[3], "could not follow node 2 .*FATAL: .*replication");
+
+        // Its own address as one of IPv6, with a port that is not PostgreSQL's.
+        string host = $"::ffff:{standby.Place.Address}";
+        standby.Settings["pgraft.replication_address"] = $"'[{host}]:{standby.RaftPort}'";
+        await standby.ReloadAsync();
+        await Poll.UntilAsync(
+            "the others know the address",
+            () => cluster.Servers[1].RowsAsync(
+                "SELECT address FROM pgraft.cluster WHERE node_id = 2"),
+            rows => rows.SequenceEqual([$"{host}:{standby.RaftPort}"]));
     }
 
     // A standby may have higher limits than its primary. After a failover the others would stop.
