@@ -1,9 +1,9 @@
 // Measures how long clients wait when whole hosts are lost, with the defaults of a new cluster.
 //
 // A host is lost when its packets are dropped and its processes killed, so no connection is reset.
-// The clients are psql with the manual's connection string, a new one every 100 ms; the string for
-// quiet networks needs the psql of PostgreSQL 16 or later, which PGRAFT_PSQL names. The limits are
-// for an idle machine.
+// The clients are psql with the manual's connection string, a new one every 100 ms. Trying the
+// hosts in random order needs the psql of PostgreSQL 16 or later, which PGRAFT_PSQL names. The
+// limits are for an idle machine.
 // Threading: one task, beside the load. Failure: what does not happen in time throws.
 using System.Diagnostics;
 using PgRaft.Harness;
@@ -41,7 +41,10 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
             Report("the primary's host", new(2.0, 2.5), await run.MeasureAsync(times, PrimaryOf));
             await (await run.SettledAsync()).ExecuteAsync(Quiet);
             Report(
-                "the same with failover_after = 500 ms, hosts in random order", new(0.8, 1.2),
+                "the same with failover_after = 500 ms", new(0.8, 1.2),
+                await run.MeasureAsync(times, PrimaryOf, QuietTimeout));
+            Report(
+                "the same with the hosts in random order", new(0.8, 1.2),
                 await run.MeasureAsync(
                     times, PrimaryOf, $"{QuietTimeout} load_balance_hosts=random"));
         });
