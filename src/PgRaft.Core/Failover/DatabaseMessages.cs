@@ -174,6 +174,9 @@ public enum Reach
 /// <param name="Finding">What is wrong, for people; null = nothing.</param>
 public sealed record UpstreamCheck(int NodeId, Reach Reach, int Times, string? Finding = null)
 {
+    /// <summary>Where <see cref="Times"/> stops counting.</summary>
+    public const int MostTimes = byte.MaxValue;
+
     /// <summary>Whether it could not follow. Once may be a restart, or a busy moment.</summary>
     [JsonIgnore]
     public bool HasFailed => Reach == Reach.HigherLimits || (Reach >= Reach.Refused && Times > 1);

@@ -19,6 +19,10 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     /// </summary>
     public int DownId { get; set; }
 
+    /// <summary>When a member last said that one more check of the primary has had no answer.
+    /// </summary>
+    public long UnansweredMs { get; private set; } = long.MinValue / 2;
+
     public IEnumerable<HeardReport> All => _heard.Values;
 
     public MemberToken[] Tokens { get; private set; } = [];
@@ -48,6 +52,13 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         if (last?.Token != report.Token)
         {
             Tokens = [.. _heard.Select(h => new MemberToken(h.Key, h.Value.Report.Token))];
+        }
+
+        if (state is not null
+            && CheckOf(report, state.Primary) is { Reach: Reach.None, Times: var times }
+            && (times > CheckOf(last, state.Primary)?.Times || times == UpstreamCheck.MostTimes))
+        {
+            UnansweredMs = nowMs;
         }
 
         if (report is { Role: ServerRole.Primary, IsRestarted: false }
@@ -95,18 +106,8 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     }
 
     /// <summary>What a member that is up has found out about another's server.</summary>
-    public UpstreamCheck? CheckOf(FailoverState state, int byId, int ofId, long nowMs)
-    {
-        foreach (var check in Recent(state, byId, nowMs)?.Checks ?? [])
-        {
-            if (check.NodeId == ofId)
-            {
-                return check;
-            }
-        }
-
-        return null;
-    }
+    public UpstreamCheck? CheckOf(FailoverState state, int byId, int ofId, long nowMs) =>
+        CheckOf(Recent(state, byId, nowMs), ofId);
 
     public MemberObservation[] Observe(FailoverState state, IReadOnlyList<int> members, long nowMs)
     {
@@ -117,6 +118,19 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         }
 
         return all;
+    }
+
+    private static UpstreamCheck? CheckOf(DatabaseReport? report, int ofId)
+    {
+        foreach (var check in report?.Checks ?? [])
+        {
+            if (check.NodeId == ofId)
+            {
+                return check;
+            }
+        }
+
+        return null;
     }
 
     private MemberObservation Observe(FailoverState state, int nodeId, long nowMs)

@@ -12,7 +12,8 @@ internal static class PrimaryReach
     private const int LateMs = MemberState.UsualPauseMs * 2;
 
     /// <summary>Whether nobody who has tried has had an answer for a while. A refusal is one: a
-    /// mistake in pg_hba.conf need not concern clients.</summary>
+    /// mistake in pg_hba.conf need not concern clients. Results last until the next check, and the
+    /// server may be well by then: so one of them has to be new.</summary>
     public static bool IsUnanswering(
         FailoverState state, MemberReports reports, IReadOnlyList<int> members, long nowMs)
     {
@@ -29,7 +30,7 @@ internal static class PrimaryReach
             }
         }
 
-        return isTried;
+        return isTried && nowMs - reports.UnansweredMs <= LateMs;
     }
 
     /// <summary>Whether the primary is gone, without waiting for failover_after: its member has

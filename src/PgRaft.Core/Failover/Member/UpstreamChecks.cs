@@ -91,7 +91,7 @@ public sealed class UpstreamChecks(int selfId)
 
     private int TimesOf(int nodeId, Reach reach, long nowMs) =>
         _results?.FirstOrDefault(c => c.NodeId == nodeId && c.Reach == reach) is { } last
-            ? Math.Min(last.Times + (IsTooSoon(nowMs) ? 0 : 1), byte.MaxValue)
+            ? Math.Min(last.Times + (IsTooSoon(nowMs) ? 0 : 1), UpstreamCheck.MostTimes)
             : 1;
 
     private string? FindingOf(int nodeId, Reach reach, string? text) => reach == Reach.Complete

@@ -158,6 +158,27 @@ public sealed class AvailabilityScenarios
     }
 
     [Fact]
+    public void A_primary_that_takes_connections_again_is_not_replaced_for_old_checks()
+    {
+        var cluster = Start(seed: 6);
+        cluster.Pause(600_000);
+        cluster[1].Server.IsClosed = true;
+        cluster.Run(60_000);
+        int? times = Times();
+        cluster.Until("one more check has failed", () => Times() > times);
+
+        cluster[1].Server.IsClosed = false;
+        cluster.Run(1000);
+        cluster.Pause(0);
+        cluster.Run(10_000);
+
+        Assert.Equal((1, 1), (cluster.State!.Primary, cluster.State.Epoch));
+
+        int? Times() => cluster.Raft.Leader!.Machine!.Reports
+            .CheckOf(cluster.State!, 2, 1, cluster.Clock.NowMs)?.Times;
+    }
+
+    [Fact]
     public void A_new_leader_begins_nothing_that_needs_a_member_which_it_has_not_heard()
     {
         var cluster = new SimulatedCluster(seed: 7, size: 5);

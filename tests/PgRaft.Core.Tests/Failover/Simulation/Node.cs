@@ -55,6 +55,10 @@ internal sealed class Node
     /// <summary>As with a name server that does not answer: the old results stay.</summary>
     public bool DoChecksHang { get; set; }
 
+    /// <summary>Several in a row: with one more, a primary may be told to hand over.</summary>
+    public bool HasUnansweredChecks =>
+        _checks.Results?.Any(c => c is { Reach: Reach.None, Times: > 1 }) ?? false;
+
     public bool IsOn { get; private set; }
 
     public bool IsFrozen { get; private set; }

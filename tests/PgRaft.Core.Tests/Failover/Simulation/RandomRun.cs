@@ -180,7 +180,8 @@ internal sealed class RandomRun
             _cluster.Run(_cluster.State.FailoverAfterMs * 2);
             _cluster.Settle();
         }
-        while (_cluster.State.Epoch != epoch || _cluster.Nodes.Any(n => n.Member is null));
+        while (_cluster.State.Epoch != epoch
+            || _cluster.Nodes.Any(n => n.Member is null || n.HasUnansweredChecks));
     }
 
     private void Order(Func<OperatorOrders, LeaderOrder> order)
