@@ -39,7 +39,7 @@ internal static class Poll
                     return answer;
                 }
 
-                last = answer;
+                last = answer is IEnumerable<string> rows ? string.Join("; ", rows) : answer;
             }
             catch (Exception e) when (e is NpgsqlException or IOException or TimeoutException)
             {
