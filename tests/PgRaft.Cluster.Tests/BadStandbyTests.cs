@@ -147,9 +147,9 @@ public sealed class BadStandbyTests : ServerTest
     }
 
     [Theory]
-    [InlineData("sync", 1)]
-    [InlineData("strict", 2)]
-    public async Task Senders_that_hang_do_not_stop_commits(string mode, int writer)
+    [InlineData("sync", false)]
+    [InlineData("strict", true)]
+    public async Task Senders_that_hang_do_not_stop_commits(string mode, bool failsOver)
     {
         var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
@@ -161,7 +161,8 @@ public sealed class BadStandbyTests : ServerTest
 
         await using var frozen = await Freezer.ProcessesAsync(senders);
 
-        Assert.Equal(writer, (await cluster.PrimaryAsync()).NodeId);
+        // Either standby may have the most WAL.
+        Assert.Equal(failsOver, await cluster.PrimaryAsync() != primary);
     }
 
     // Its postmaster still has the old primary's connection string, and no leader tells it better.
