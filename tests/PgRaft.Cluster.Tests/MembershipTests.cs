@@ -134,6 +134,26 @@ public sealed class MembershipTests : ServerTest
         Assert.Equal("WAITING", await stranger.WorkerStateAsync());
     }
 
+    [Fact]
+    public async Task A_server_joins_after_a_forgotten_node_id_and_a_wrong_port()
+    {
+        var cluster = await NewClusterAsync(1, Founding.AddNode);
+        var joiner = await cluster.AddServerAsync(2, s => s.Settings.Remove("pgraft.node_id"));
+        await joiner.WaitForStateAsync("WAITING");
+        joiner.Settings["pgraft.node_id"] = "2";
+        await joiner.RestartAsync();
+        await joiner.WaitForStateAsync("WAITING");
+
+        var error = await cluster[1].ErrorOfAsync(
+            $"SELECT pgraft_add_node(2, '127.0.0.1', {joiner.Port})");
+        await cluster[1].ExecuteAsync($"SELECT pgraft_add_node(2, '127.0.0.1', {joiner.RaftPort})");
+
+        Assert.Contains(
+            "pgraft.port, not PostgreSQL's", $"{error.MessageText} {error.Detail} {error.Hint}",
+            StringComparison.Ordinal);
+        Assert.Equal(2, await MembersAsync(cluster[1]));
+    }
+
     private static async Task<long> MembersAsync(TestServer server)
     {
         return await server.ScalarAsync<long>("SELECT count(*) FROM pgraft_get_nodes()");

@@ -186,16 +186,27 @@ public sealed class DataDirectory : IDisposable
         {
             RefuseForeignFiles(Path);
             MakeNameDurable();
-            var fresh = new DirectoryStamp(clusterId, nodeId, Guid.NewGuid());
-            AtomicFile.Write(_io, path, fresh.Encode());
-            return fresh;
+            return WriteStamp(path, clusterId, nodeId);
         }
 
         byte[] content = AtomicFile.Read(_io, path, DirectoryStamp.MaxBytes);
         DirectoryStamp stamp = DirectoryStamp.Decode(content, path);
-        return stamp.ClusterId == clusterId && stamp.NodeId == nodeId
-            ? stamp
+        if (stamp.ClusterId == clusterId && stamp.NodeId == nodeId)
+        {
+            return stamp;
+        }
+
+        // As after a first start without pgraft.node_id: it has no vote and no entry.
+        return stamp.ClusterId == clusterId && TermStore.IsBeforeFirstTerm(Path, _io)
+            ? WriteStamp(path, clusterId, nodeId)
             : throw NotOurs(stamp, clusterId, nodeId);
+    }
+
+    private DirectoryStamp WriteStamp(string path, string clusterId, int nodeId)
+    {
+        var fresh = new DirectoryStamp(clusterId, nodeId, Guid.NewGuid());
+        AtomicFile.Write(_io, path, fresh.Encode());
+        return fresh;
     }
 
     // It may have been made by a process that was killed before its name was durable; not in a

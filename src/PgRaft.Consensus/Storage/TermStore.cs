@@ -85,6 +85,10 @@ public sealed class TermStore
         return store;
     }
 
+    // A missing file proves nothing: it may have been lost.
+    internal static bool IsBeforeFirstTerm(string directory, IStorageIo io) =>
+        io.Exists(Path.Combine(directory, FileName)) && Open(directory, io).Term == 0;
+
     /// <summary>Replaces term and vote; returns only when they are durable.</summary>
     /// <param name="term">Not less than <see cref="Term"/>.</param>
     /// <param name="votedFor">Node id, 0 = none; unchanged within a term once given.</param>

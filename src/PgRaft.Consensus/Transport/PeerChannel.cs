@@ -364,7 +364,8 @@ internal sealed class PeerChannel : IAsyncDisposable
     private async ValueTask<Frame> ReadAnswerAsync(FrameStream frames, CancellationToken token) =>
         await frames.ReadAsync(Hello.MaxBytes, token).ConfigureAwait(false)
             ?? throw new IOException($"node {_target.NodeId} closed the connection during the "
-                + "handshake; see its log for the reason");
+                + "handshake; see its log for the reason. Is the port its pgraft.port, not "
+                + "PostgreSQL's?");
 
     // The answer to the hello, and what the other side has proved before it.
     private async ValueTask<(Frame Answer, KeyProof Proof)> SayHelloAsync(

@@ -120,6 +120,30 @@ public class DataDirectoryTests
         DataDirectory.Open(parent["data"], "alpha", 3).Dispose();
     }
 
+    [Theory]
+    [InlineData("alpha", 0, true)]
+    [InlineData("alpha", 1, false)]
+    [InlineData("beta", 0, false)]
+    public void Only_a_directory_before_its_first_term_takes_another_node_id(
+        string clusterId, long term, bool isTaken)
+    {
+        using var parent = new TemporaryDirectory();
+        using (var first = DataDirectory.Open(parent["data"], "alpha", 1))
+        {
+            var terms = TermStore.Open(first.Path);
+            terms.WriteVoteLockout(1000);
+            terms.Save(term, 0);
+        }
+
+        var error = Record.Exception(
+            () => DataDirectory.Open(parent["data"], clusterId, 2).Dispose());
+
+        Assert.Equal(isTaken, error is null);
+        Assert.Equal(
+            isTaken,
+            File.ReadAllText(parent["data/stamp"]).Contains("id 2", StringComparison.Ordinal));
+    }
+
     [Fact]
     public void A_damaged_stamp_is_refused()
     {

@@ -105,7 +105,7 @@ internal sealed class ClusterSecret
         {
             throw new PeerRefusedException(
                 "it does not prove that it knows the cluster secret; "
-                + "is pgraft.auth_enabled on there?",
+                + "is pgraft.auth_enabled on there? Is the port its pgraft.port, not PostgreSQL's?",
                 isForVersion: false);
         }
 
