@@ -3,7 +3,8 @@
  *	  Counts and ends the sessions of clients.
  *
  * The session that has ordered a switchover on the primary stays until it has had its
- * answer.  It has written nothing, and the gate lets it do nothing more.
+ * answer.  It has written nothing, and the gate lets it do nothing more.  Background
+ * workers stay unless they are writing.
  *
  * Threading: the worker's main thread.
  *
@@ -11,6 +12,7 @@
  */
 #include "replication/replication.h"
 
+#include "postmaster/bgworker.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 
@@ -29,6 +31,13 @@ spared_session(void)
 		BackendPidGetProc(pid) != NULL ? pid : 0;
 }
 
+/* One that ends with status 0 is never started again, and the primary may go on. */
+static bool
+is_idle_worker(PGPROC *proc, pid_t pid)
+{
+	return !TransactionIdIsValid(proc->xid) && GetBackgroundWorkerTypeByPid(pid) != NULL;
+}
+
 /* Sends a signal, unless it is 0, to all that are connected to a database; how many there are. */
 int
 pgraft_signal_sessions(int signal)
@@ -42,7 +51,8 @@ pgraft_signal_sessions(int signal)
 		pid_t		pid = proc->pid;
 
 		/* Before PostgreSQL 17 a free entry still has its last pid. */
-		if (pid == 0 || pid == spared || !OidIsValid(proc->databaseId) || BackendPidGetProc(pid) != proc)
+		if (pid == 0 || pid == spared || !OidIsValid(proc->databaseId) || BackendPidGetProc(pid) != proc ||
+			is_idle_worker(proc, pid))
 			continue;
 		count++;
 		if (signal != 0)

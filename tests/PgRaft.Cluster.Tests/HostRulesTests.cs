@@ -118,16 +118,7 @@ public sealed class HostRulesTests : ServerTest
     [Fact]
     public async Task Hooks_of_other_extensions_are_called()
     {
-        var probe = Path.Combine(await TestRun.NewDirectoryAsync("probe"), "hook_probe.so");
-        var headers = await Command.RunAsync(
-            Environment.GetEnvironmentVariable("PG_CONFIG") ?? "pg_config", "--includedir-server");
-
-        // Headers that were configured on an older C library ask for it.
-        File.Create(Path.Combine(Path.GetDirectoryName(probe)!, "xlocale.h")).Dispose();
-        await Command.RunAsync(
-            "gcc", "-shared", "-fPIC", "-I", headers.Trim(),
-            "-idirafter", Path.GetDirectoryName(probe)!, "-o", probe,
-            Path.Combine(TestRun.Top, "tests", "abi", "hook_probe.c"));
+        string probe = await OtherExtension.BuildAsync("hook_probe");
         var server = await NewServerAsync();
         server.Settings["shared_preload_libraries"] = $"'{probe},pgraft'";
 
