@@ -119,6 +119,24 @@ public sealed class ArchivedWalTests : ServerTest
             await standby.ScalarAsync<string>("SHOW restore_command"));
     }
 
+    // As that of an object store: a standby that runs it is never seen to wait for WAL.
+    [Fact]
+    public async Task A_slow_restore_command_keeps_no_server_from_following()
+    {
+        var cluster = await ManagedCluster.StartAsync(configure: s => _archive.Configure(s));
+        Keep(cluster.Servers);
+        foreach (var server in cluster.Servers.Servers)
+        {
+            server.Settings["restore_command"] =
+                $"'sleep 0.3; {server.Settings["restore_command"][1..]}";
+            await server.ReloadAsync();
+        }
+
+        await cluster.Servers[2].ExecuteAsync("SELECT pgraft_switchover(2)");
+
+        Assert.Same(cluster.Servers[2], await cluster.SettledAsync(TimeSpan.FromSeconds(90)));
+    }
+
     // It must leave the segment alone before it knows of the fork, and after.
     [Fact]
     [Trait("Category", "versions")]
