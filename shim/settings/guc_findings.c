@@ -103,19 +103,6 @@ pgraft_server_version(void)
 	return atoi(GetConfigOption("server_version_num", false, false));
 }
 
-/* The host that this member gives the others for replication, or a directory of sockets. */
-static char *
-replication_host(void)
-{
-	char	   *host = pstrdup(pgraft_replication_address[0] != '\0' ?
-							   pgraft_replication_address : pgraft_address);
-	char	   *colon = strchr(host, ':');
-
-	if (colon != NULL && colon == strrchr(host, ':'))
-		*colon = '\0';
-	return host;
-}
-
 /* Whether PostgreSQL certainly does not listen there.  No name is looked up. */
 static bool
 is_deaf_at(const char *host)
@@ -143,7 +130,7 @@ check_replication(FindingList *list)
 		{pgraft_is_too_old(pgraft_server_version()), {
 			"server_version", "critical", "with this minor release a standby can fail to follow a new primary",
 		"Install at least PostgreSQL 14.16, 15.11, 16.7 or 17.3, and restart."}},
-		{is_deaf_at(replication_host()), {
+		{is_deaf_at(pgraft_replication_address[0] != '\0' ? pgraft_replication_address : pgraft_address), {
 			"listen_addresses", "critical", "no standby can follow this server: it does not listen on the address that it gives for replication",
 		"Add the host of \"pgraft.replication_address\", or of \"pgraft.address\" if that is empty, and restart."}},
 		{wal_level < WAL_LEVEL_REPLICA, {

@@ -36,6 +36,7 @@ typedef struct CheckedValue
 {
 	const char *problem;		/* behind the text; NULL = the value is valid */
 	bool		has_secret;
+	int			port;			/* of an address; 0 = it has none */
 	char		text[FLEXIBLE_ARRAY_MEMBER];
 } CheckedValue;
 
@@ -45,8 +46,8 @@ bool		pgraft_conninfo_has_secret = false;
 const char *pgraft_conninfo_problem = NULL;
 const char *pgraft_address_problem = NULL;
 
-/* That of an address in brackets; 0 = there is none. */
-static int	bracketed_port = 0;
+/* Of pgraft.replication_address, whose variable has only the host; 0 = it has none. */
+static int	address_port = 0;
 
 static bool
 is_among(const char *name, size_t length, const char *const *names, size_t count)
@@ -217,53 +218,47 @@ is_port(const char *text)
 		atoi(text) >= 1 && atoi(text) <= MAX_PORT;
 }
 
-/* Takes the brackets and the port off an IPv6 address; returns what is wrong, or NULL. */
-static const char *
-strip_brackets(StringInfo address)
-{
-	char	   *end = strchr(address->data, ']');
-
-	if (end == NULL || (end[1] != '\0' && end[1] != ':') ||
-		memchr(address->data, ':', end - address->data) == NULL)
-		return NOT_IN_BRACKETS;
-	if (end[1] == ':' && !is_port(end + 2))
-		return NOT_A_PORT;
-	address->len = (int) (end - address->data) - 1;
-	memmove(address->data, address->data + 1, address->len);
-	address->data[address->len] = '\0';
-	return pgraft_is_host(address->data, address->len) ? NULL : NOT_A_HOST;
-}
-
 /*
- * As clean_conninfo; "real" is for the core, which knows no brackets.  Without them an
- * IPv6 address has more than one colon, and no port.
+ * As clean_conninfo, and takes the address apart.  Without brackets an IPv6 address has
+ * more than one colon, and no port.
  */
 static const char *
-clean_address(const char *given, StringInfo clean, StringInfo real)
+clean_address(const char *given, StringInfo clean, StringInfo host, int *port)
 {
-	const char *colon;
+	const char *rest;
 
 	appendStringInfoString(clean, given + strspn(given, WHITE_SPACE));
 	while (clean->len > 0 && strchr(WHITE_SPACE, clean->data[clean->len - 1]) != NULL)
 		clean->data[--clean->len] = '\0';
 	if (clean->len == 0)
 		return NULL;
-	appendStringInfoString(real, clean->data);
 	if (clean->data[0] == '[')
-		return strip_brackets(real);
-	colon = strchr(clean->data, ':');
-	if (colon == NULL || colon != strrchr(clean->data, ':'))
-		colon = clean->data + clean->len;
-	else if (!is_port(colon + 1))
+	{
+		rest = strchr(clean->data, ']');
+		if (rest == NULL || (rest[1] != '\0' && rest[1] != ':') ||
+			memchr(clean->data, ':', rest - clean->data) == NULL)
+			return NOT_IN_BRACKETS;
+		appendBinaryStringInfo(host, clean->data + 1, (int) (rest - clean->data) - 1);
+		rest++;
+	}
+	else
+	{
+		rest = strchr(clean->data, ':');
+		if (rest == NULL || rest != strrchr(clean->data, ':'))
+			rest = clean->data + clean->len;
+		appendBinaryStringInfo(host, clean->data, (int) (rest - clean->data));
+	}
+	if (rest[0] == ':' && !is_port(rest + 1))
 		return NOT_A_PORT;
-	for (const char *at = clean->data; at < colon; at++)
-		if (pgraft_is_control_character(*at))
+	for (int i = 0; i < host->len; i++)
+		if (pgraft_is_control_character(host->data[i]))
 			return "It contains a line break or another control character.";
 
-	/* A directory of Unix sockets, for servers on one machine. */
-	if (clean->data[0] == '/' || pgraft_is_host(clean->data, colon - clean->data))
-		return NULL;
-	return NOT_A_HOST;
+	/* A directory of Unix sockets serves servers on one machine. */
+	if (clean->data[0] != '/' && !pgraft_is_host(host->data, host->len))
+		return NOT_A_HOST;
+	*port = rest[0] == ':' ? atoi(rest + 1) : 0;
+	return NULL;
 }
 
 /*
@@ -346,19 +341,22 @@ bool
 pgraft_check_replication_address(char **newval, void **extra, GucSource source)
 {
 	StringInfoData clean;
-	StringInfoData real;
+	StringInfoData host;
+	int			port = 0;
 	const char *problem;
 	bool		is_taken;
 
 	initStringInfo(&clean);
-	initStringInfo(&real);
-	problem = clean_address(*newval, &clean, &real);
+	initStringInfo(&host);
+	problem = clean_address(*newval, &clean, &host, &port);
 	is_taken = take_value("pgraft.replication_address", newval, extra, problem,
-						  clean.data, real.data);
-	if (!is_taken)
+						  clean.data, host.data);
+	if (is_taken)
+		((CheckedValue *) *extra)->port = port;
+	else
 		GUC_check_errhint(PGRAFT_ADDRESS_ADVICE);
 	pfree(clean.data);
-	pfree(real.data);
+	pfree(host.data);
 	return is_taken;
 }
 
@@ -366,18 +364,17 @@ void
 pgraft_assign_replication_address(const char *newval, void *extra)
 {
 	CheckedValue *checked = extra;
-	const char *end = newval[0] == '[' ? strstr(newval, "]:") : NULL;
 
 	pgraft_replication_address = checked->text;
 	pgraft_address_problem = checked->problem;
-	bracketed_port = end == NULL ? 0 : atoi(end + 2);
+	address_port = checked->port;
 }
 
-/* Where standbys reach this server if pgraft_replication_address has no port. */
+/* Where standbys reach this server. */
 int
 pgraft_replication_port(void)
 {
-	return bracketed_port != 0 ? bracketed_port : PostPortNumber;
+	return address_port != 0 ? address_port : PostPortNumber;
 }
 
 /* Names are listed with commas, and shown in databases of any encoding. */

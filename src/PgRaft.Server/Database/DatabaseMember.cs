@@ -235,12 +235,11 @@ internal sealed class DatabaseMember(
     {
         var server = await _server.GetStateAsync().ConfigureAwait(false);
         var current = _options;
-        var (host, port) = current.PlaceOf(nodeOptions.Self.Host, server.Port);
         return new MemberInput(
             failover, server, _server.Record, [.. node.GetMembers().Select(m => m.Address.NodeId)],
             new MemberSettings(
-                current.Priority, host, port, current.ConnInfo,
-                current.Zone.Length == 0 ? null : current.Zone),
+                current.Priority, current.HostOr(nodeOptions.Self.Host), server.Port,
+                current.ConnInfo, current.Zone.Length == 0 ? null : current.Zone),
             _checks.Results);
     }
 

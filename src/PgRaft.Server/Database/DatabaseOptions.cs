@@ -3,7 +3,7 @@ namespace PgRaft.Server.Database;
 
 /// <param name="IsManaged">Whether this member takes part.</param>
 /// <param name="Priority">pgraft.failover_priority.</param>
-/// <param name="Address">pgraft.replication_address: host or host:port; empty = that of the member.
+/// <param name="Address">The host of pgraft.replication_address; empty = that of the member.
 /// </param>
 /// <param name="ConnInfo">pgraft.replication_conninfo.</param>
 /// <param name="Zone">pgraft.zone; empty = none.</param>
@@ -19,21 +19,7 @@ internal sealed record DatabaseOptions(
     private const string TokenPlaceholder = " -c pgraft_member.token=unknown";
 
     /// <summary>Where standbys reach this server.</summary>
-    public (string Host, int Port) PlaceOf(string memberHost, int postgresPort)
-    {
-        if (Address.Length == 0)
-        {
-            return (memberHost, postgresPort);
-        }
-
-        int colon = Address.LastIndexOf(':');
-        bool hasPort = colon > 0 && Address.IndexOf(':', StringComparison.Ordinal) == colon
-            && int.TryParse(Address.AsSpan(colon + 1), out _);
-        return hasPort
-            ? (Address[..colon], int.Parse(
-                Address.AsSpan(colon + 1), System.Globalization.CultureInfo.InvariantCulture))
-            : (Address, postgresPort);
-    }
+    public string HostOr(string memberHost) => Address.Length == 0 ? memberHost : Address;
 
     /// <summary>A standby's primary_conninfo. PostgreSQL logs it and backups copy it, so it has no
     /// secrets: the WAL receiver adds passwords and the member's token (receiver.c).</summary>
