@@ -41,12 +41,12 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
             Report("the primary's host", new(2.0, 2.5), await run.MeasureAsync(times, PrimaryOf));
             await (await run.SettledAsync()).ExecuteAsync(Quiet);
             Report(
-                "the same with failover_after = 500 ms", new(0.8, 1.2),
-                await run.MeasureAsync(times, PrimaryOf, QuietTimeout));
-            Report(
-                "the same with the hosts in random order", new(0.8, 1.2),
+                "with failover_after = 500 ms, and the manual's string for that", new(0.8, 1.2),
                 await run.MeasureAsync(
                     times, PrimaryOf, $"{QuietTimeout} load_balance_hosts=random"));
+            Report(
+                "the same with the hosts in order, where a lost one costs a second", new(1.2, 1.5),
+                await run.MeasureAsync(times, PrimaryOf, QuietTimeout));
         });
         await WithClusterAsync(5, "AABBC", output, async run => Report(
             "of 2 + 2 + 1, the primary and each other server in turn", new(Longest: 5),
