@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			12u
+#define PGRAFT_ABI_VERSION			13u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -189,7 +189,7 @@ typedef struct PgraftConfig
 	uint64_t   *permit;			/* in shared memory; NULL in tests without */
 	const char *database_dir;	/* PostgreSQL's data directory, absolute */
 	const char *replication_address;	/* where standbys reach PostgreSQL: "" or
-										 * host:port; taken over at a reload, as the
+										 * a host; taken over at a reload, as the
 										 * next three are */
 	const char *replication_conninfo;	/* libpq's parameters for it, but for those */
 	int32_t		manage_replication; /* 0 or 1 */
@@ -353,6 +353,7 @@ typedef struct PgraftDatabase
 								 * replayed, if it has received newer ones */
 	int64_t		stalled_ms;		/* of a primary: how long commits have waited for
 								 * a disk that finishes no write */
+	int64_t		started_unix_ms;	/* of its postmaster */
 	int32_t		role_upstream;
 	int32_t		role;			/* PgraftServerRole */
 	int32_t		timeline;		/* that its WAL ends on */
@@ -363,6 +364,8 @@ typedef struct PgraftDatabase
 	int32_t		port;			/* of PostgreSQL, as standbys reach it */
 	int32_t		is_ending;		/* 0 or 1: the server stops or restarts, or its
 								 * postmaster is gone */
+	int32_t		is_shutting_down;	/* 0 or 1: it ends, and so does its postmaster */
+	int32_t		has_pending_restart;	/* 0 or 1: a new setting needs a restart */
 	int32_t		crashes;		/* within the last minute */
 	int32_t		is_torn;		/* 0 or 1: of a standby, see torn_record.c */
 	int32_t		is_incomplete;	/* 0 or 1: a standby that was copied or rewound,

@@ -15,6 +15,7 @@ extern void pgraft_assign_role(const char *newval, void *extra);
 extern void pgraft_role_init(PgraftGate *gate);
 extern void pgraft_note_promotion(void);
 extern void pgraft_look_at_database(PgraftDatabase *seen);
+extern bool pgraft_is_shutting_down(void);
 
 /* ---- receiver.c ---- */
 
@@ -56,6 +57,7 @@ extern XLogRecPtr pgraft_flush_whole_records(void);
 extern void pgraft_note_start(void);
 extern void pgraft_reload_settings(void);
 extern bool pgraft_has_settings_error(void);
+extern bool pgraft_has_pending_restart(void);
 extern bool pgraft_has_low_limits(void);
 extern int32 pgraft_count_crashes(void);
 extern int64 pgraft_stalled_ms(XLogRecPtr flushed);

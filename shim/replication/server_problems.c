@@ -112,6 +112,26 @@ pgraft_has_settings_error(void)
 	return has_settings_error;
 }
 
+/* The settings are gone through once for each reload. */
+bool
+pgraft_has_pending_restart(void)
+{
+	static TimestampTz reloaded = 0;
+	static bool is_pending = false;
+
+	if (reloaded != PgReloadTime)
+	{
+		int			count;
+		struct config_generic **settings = pgraft_all_settings(&count);
+
+		reloaded = PgReloadTime;
+		is_pending = false;
+		for (int i = 0; i < count; i++)
+			is_pending |= (settings[i]->status & GUC_PENDING_RESTART) != 0;
+	}
+	return is_pending;
+}
+
 /* A standby's control file has the limits of the primary whose WAL it has come to. */
 bool
 pgraft_has_low_limits(void)

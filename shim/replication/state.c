@@ -24,6 +24,7 @@
 #include "replication/walreceiver.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "utils/pidfile.h"
 #include "utils/timestamp.h"
 
 /* How often it is looked what WAL there is; a file is kept for some minutes at least. */
@@ -222,6 +223,20 @@ look_at_primary(PgraftDatabase *seen)
 }
 
 /*
+ * A worker gets the same signal when it alone is to end.  The postmaster tells pg_ctl
+ * before it signals.
+ */
+bool
+pgraft_is_shutting_down(void)
+{
+	char	   *lock_file = pgraft_read_small_file("postmaster.pid");
+	bool		is_stopping = strstr(lock_file, "\n" PM_STATUS_STOPPING "\n") != NULL;
+
+	pfree(lock_file);
+	return is_stopping;
+}
+
+/*
  * What PostgreSQL is like now.
  */
 void
@@ -243,6 +258,9 @@ pgraft_look_at_database(PgraftDatabase *seen)
 	seen->port = pgraft_replication_port();
 	seen->server_version = pgraft_server_version();
 	seen->has_settings_error = pgraft_has_settings_error();
+	seen->has_pending_restart = pgraft_has_pending_restart();
+	seen->started_unix_ms = PgStartTime / 1000 +
+		(int64) (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * SECS_PER_DAY * 1000;
 	seen->crashes = pgraft_count_crashes();
 	if (state == RECOVERY_STATE_ARCHIVE)
 	{

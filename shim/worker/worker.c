@@ -418,6 +418,7 @@ carry_out_orders(void)
 			pgraft_may_rejoin(&order, &seen) && pgraft_prepare_standby(&order, &seen);
 		is_leaving = is_leaving || is_last;
 		seen.is_ending = ShutdownRequestPending || is_leaving;
+		seen.is_shutting_down = ShutdownRequestPending && pgraft_is_shutting_down();
 
 		pgraft_block_signals(&old);
 		(void) core.order_done(&seen);

@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 12;
+    public const uint Version = 13;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -135,6 +135,7 @@ internal unsafe struct PgraftDatabase
     public long RoleEpoch;
     public long LagMs;
     public long StalledMs;
+    public long StartedUnixMs;
     public int RoleUpstream;
     public int Role;
     public int Timeline;
@@ -144,6 +145,8 @@ internal unsafe struct PgraftDatabase
     public int Sessions;
     public int Port;
     public int IsEnding;
+    public int IsShuttingDown;
+    public int HasPendingRestart;
     public int Crashes;
     public int IsTorn;
     public int IsIncomplete;

@@ -82,6 +82,29 @@ public sealed class ManagedFailoverTests : ServerTest
         await cluster.FollowedAsync(await cluster.PrimaryAsync());
     }
 
+    // On a busy machine its checkpoint may come too late for the standbys.
+    [Fact]
+    [Trait("Category", "slow")]
+    [Trait("Category", "versions")]
+    public async Task A_stopped_primary_whose_checkpoint_the_successor_has_needs_no_rewind()
+    {
+        var cluster = await ClusterAsync();
+        var old = cluster.Servers[1];
+
+        await old.StopAsync();
+        var next = await cluster.PrimaryAsync();
+        string control = await Command.RunPostgresAsync("pg_controldata", old.DataDirectory);
+        string checkpoint = control.Split("Latest checkpoint location:")[1].Split('\n')[0].Trim();
+        bool hasCheckpoint = await next.ScalarAsync<bool>(
+            "SELECT pg_last_wal_replay_lsn() > $1::pg_lsn", checkpoint);
+        await old.StartAsync();
+
+        await cluster.FollowedAsync(next);
+        Note($"the successor has the shutdown checkpoint: {hasCheckpoint}");
+        Assert.Contains("starting this server as a standby", old.Log(), StringComparison.Ordinal);
+        Assert.NotEqual(hasCheckpoint, old.Log().Contains("(rewind)", StringComparison.Ordinal));
+    }
+
     [Fact]
     public async Task A_frozen_primary_is_replaced_and_joins_when_it_thaws()
     {

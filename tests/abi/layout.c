@@ -296,6 +296,7 @@ print_database(void)
 	FIELD(PgraftDatabase, role_epoch);
 	FIELD(PgraftDatabase, lag_ms);
 	FIELD(PgraftDatabase, stalled_ms);
+	FIELD(PgraftDatabase, started_unix_ms);
 	FIELD(PgraftDatabase, role_upstream);
 	FIELD(PgraftDatabase, role);
 	FIELD(PgraftDatabase, timeline);
@@ -305,6 +306,8 @@ print_database(void)
 	FIELD(PgraftDatabase, sessions);
 	FIELD(PgraftDatabase, port);
 	FIELD(PgraftDatabase, is_ending);
+	FIELD(PgraftDatabase, is_shutting_down);
+	FIELD(PgraftDatabase, has_pending_restart);
 	FIELD(PgraftDatabase, crashes);
 	FIELD(PgraftDatabase, is_torn);
 	FIELD(PgraftDatabase, is_incomplete);

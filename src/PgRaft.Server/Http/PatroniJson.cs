@@ -44,6 +44,7 @@ internal static class PatroniJson
         var server = database.Server;
         json.WriteStartObject();
         json.WriteString("state", server.Role == ServerRole.Starting ? "starting" : "running");
+        json.WriteString("postmaster_start_time", DatabaseStatusJson.TimeOf(server.StartedUnixMs));
         json.WriteString(
             "role", database.IsPrimary ? "primary" : database.IsStandby ? "replica" : "unknown");
         json.WriteNumber("server_version", server.Version);
@@ -52,6 +53,8 @@ internal static class PatroniJson
             WriteWal(json, server);
         }
 
+        WriteReplication(json, database);
+        WriteIfTrue(json, "pending_restart", server.HasPendingRestart);
         WriteIfTrue(json, "sync_standby", database.IsSynchronous == true);
         WriteIfTrue(json, "pause", database.IsPaused);
         WriteIfTrue(json, "cluster_unlocked", database.Status.State == DatabaseState.NoPrimary);
@@ -81,6 +84,34 @@ internal static class PatroniJson
         }
 
         json.WriteEndObject();
+    }
+
+    private static void WriteReplication(Utf8JsonWriter json, DatabaseView database)
+    {
+        var (server, quorum) = (database.Server, database.State.Quorums[^1]);
+        if (database.IsStandby && database.Members.Any(
+            row => row.NodeId == database.SelfId && row.LagSeconds is not null))
+        {
+            json.WriteString("replication_state", "streaming");
+        }
+
+        if (server.Standbys.Count == 0)
+        {
+            return;
+        }
+
+        json.WriteStartArray("replication");
+        foreach (var standby in server.Standbys)
+        {
+            bool counts = quorum.Needed > 0 && quorum.Standbys.Contains(standby.NodeId);
+            json.WriteStartObject();
+            json.WriteString("application_name", NameOf(standby.NodeId));
+            json.WriteString("state", standby.IsCaughtUp ? "streaming" : "catchup");
+            json.WriteString("sync_state", counts ? "quorum" : "async");
+            json.WriteEndObject();
+        }
+
+        json.WriteEndArray();
     }
 
     private static void WriteCluster(

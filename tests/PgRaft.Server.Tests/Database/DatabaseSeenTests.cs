@@ -125,6 +125,17 @@ public sealed class DatabaseSeenTests
         await Eventually.GetAsync(
             async () => string.Join(
                 ", ",
+                (await JsonAsync(cluster, 2, "/patroni"))["replication"]?.AsArray()
+                    .Select(s => $"{s!["application_name"]} {s["state"]} {s["sync_state"]}") ?? []),
+            all => all == "1 streaming quorum, 3 streaming quorum",
+            "the primary lists its standbys");
+        await Eventually.GetAsync(
+            () => JsonAsync(cluster, 3, "/patroni"),
+            standby => (string?)standby["replication_state"] == "streaming",
+            "a standby says that it streams");
+        await Eventually.GetAsync(
+            async () => string.Join(
+                ", ",
                 (await JsonAsync(cluster, 3, "/cluster"))["members"]!.AsArray()
                     .Select(m => $"{m!["name"]} {m["role"]} {m["state"]}")),
             all => all == "1 sync_standby streaming, 2 leader running, 3 sync_standby streaming",

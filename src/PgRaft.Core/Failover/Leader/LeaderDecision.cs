@@ -74,6 +74,9 @@ public static class LeaderDecision
     /// <summary>The reason for the end of an epoch in a switchover.</summary>
     public const string HandedOver = "the primary has handed over";
 
+    /// <summary>The same when the primary has said that it ends.</summary>
+    public const string PrimaryStops = "the primary stops";
+
     private const string PermitMayBeValid = "the last primary's permit may still be valid";
 
     // Less is replayed in a moment.
@@ -214,7 +217,7 @@ public static class LeaderDecision
     }
 
     private static string FailureOf(PrimaryObservation? primary, bool isDown) =>
-        primary is { IsLeaving: true } ? "the primary stops"
+        primary is { IsLeaving: true } ? PrimaryStops
         : primary is { IsStalled: true } ? "the primary's disk is stalled"
         : isDown ? "the primary's server is down"
         : "the primary is silent";

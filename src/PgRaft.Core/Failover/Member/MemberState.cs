@@ -41,6 +41,7 @@ public sealed class MemberState
     private readonly Fitness _fitness = new();
     private readonly RecordChanges _changes;
     private readonly Joining _joining;
+    private readonly CleanStop _cleanStop;
     private FailoverState? _state;
     private long _stateSinceMs;
     private Move _move;
@@ -59,6 +60,7 @@ public sealed class MemberState
         _selfId = selfId;
         _changes = new RecordChanges(selfId);
         _joining = new Joining(_roles, _draining);
+        _cleanStop = new CleanStop(_roles);
     }
 
     /// <summary>Where it is in its work.</summary>
@@ -315,6 +317,11 @@ public sealed class MemberState
             is { } fence)
         {
             return new Move(MemberPhase.StoppingReceiver, fence);
+        }
+
+        if (_cleanStop.Next(turn, _stateSinceMs) is { } first)
+        {
+            return first;
         }
 
         if (!turn.IsPrimary && (server.RoleEpoch != state.Epoch

@@ -86,6 +86,9 @@ public sealed record ServerState
     /// <summary>The server stops or restarts, or its postmaster is gone.</summary>
     public bool IsEnding { get; init; }
 
+    /// <summary>It ends because its postmaster shuts down; it writes a checkpoint last.</summary>
+    public bool IsShuttingDown { get; init; }
+
     /// <summary>How long commits of a primary have waited for its disk, which finishes no write.
     /// </summary>
     public long StalledMs { get; init; }
@@ -135,6 +138,12 @@ public sealed record ServerState
 
     /// <summary>PostgreSQL's server_version_num.</summary>
     public int Version { get; init; }
+
+    /// <summary>When its postmaster started, in milliseconds since 1970.</summary>
+    public long StartedUnixMs { get; init; }
+
+    /// <summary>A setting has a new value that needs a restart.</summary>
+    public bool HasPendingRestart { get; init; }
 
     /// <summary>What its sessions go by. This and the rest do not come from the shim.</summary>
     public Permit Permit { get; init; }

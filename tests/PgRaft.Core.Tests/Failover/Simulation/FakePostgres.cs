@@ -48,6 +48,11 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     public bool IsEnding { get; set; }
 
+    public bool IsShuttingDown { get; set; }
+
+    /// <summary>How long its shutdown checkpoint takes; 0 = as chance has it.</summary>
+    public int CheckpointMs { get; set; }
+
     public bool IsRestored { get; set; }
 
     public bool IsRecovered { get; set; }
@@ -115,6 +120,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
             return;
         }
 
+        _isStandby |= _role.Epoch != 0 && _role.Upstream != Id;
         (Role, _roleInForce, _token) = (ServerRole.Starting, _role, (ulong)cluster.NextNumber());
         Permit = _role.Epoch == 0 && node.Record is null ? Permit.NotNeeded : default;
         node.StartWorker();
@@ -135,7 +141,32 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Disconnect();
         _standbys.ToList().ForEach(s => s.Disconnect());
         (Role, Permit, IsEnding, _quorum, _tokens) = (null, default, false, null, []);
-        (_committingLsn, _sessions) = (0, 0);
+        (_committingLsn, _sessions, IsShuttingDown) = (0, 0, false);
+    }
+
+    /// <summary>When its worker has ended: a primary writes a checkpoint, and sends it to the
+    /// standbys that are still there.</summary>
+    public void ShutDown()
+    {
+        node.StopWorker();
+        if (Role != ServerRole.Primary || StalledSinceMs is not null || node.IsFrozen)
+        {
+            return;
+        }
+
+        Permit = new Permit(Permit.Epoch);
+        _clock.Run(
+            CheckpointMs != 0 ? CheckpointMs : _clock.Between(10, _clock.Chance(20) ? 3000 : 200),
+            () => Role != ServerRole.Primary);
+        if (Role == ServerRole.Primary)
+        {
+            Wal = Wal with { EndLsn = Wal.EndLsn + 1 };
+            foreach (var standby in _standbys.Where(s => !HasHangingSenders
+                && !cluster[s.Id].IsFrozen && SimulatedCluster.CanReach(node, cluster[s.Id])))
+            {
+                standby.Wal = Wal;
+            }
+        }
     }
 
     public void SetRole(RoleSettings role)
@@ -223,6 +254,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Committing = _committingLsn == 0 ? 0 : 1,
         Sessions = _sessions,
         IsEnding = IsEnding,
+        IsShuttingDown = IsShuttingDown,
         StalledMs = _clock.NowMs - StalledSinceMs ?? 0,
         Standbys = _standbys.Count == 0 ? [] : [.. _standbys.Select(s => s.AsFollower())],
         Permit = Permit,

@@ -86,9 +86,10 @@ internal sealed class Node
     public void Stop()
     {
         const int LimitMs = 2000;
-        Server.IsEnding = true;
+        Server.IsEnding = Server.IsShuttingDown = true;
         Wake();
         _clock.Run(LimitMs, () => Member?.IsAwaited(State) != true);
+        Server.ShutDown();
         Kill();
     }
 

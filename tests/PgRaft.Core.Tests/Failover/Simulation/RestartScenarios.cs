@@ -27,6 +27,38 @@ public sealed class RestartScenarios
     }
 
     [Theory]
+    [InlineData(300, null)]
+    [InlineData(20_000, JoinKind.Rewind)]
+    public void A_stopped_primary_is_rewound_only_if_its_checkpoint_takes_long(
+        int checkpointMs, JoinKind? replaced)
+    {
+        var cluster = new SimulatedCluster(seed: 1) { SlowPromotionPercent = 0 };
+        cluster.MakeLeader(cluster[2]);
+        cluster[1].Server.CheckpointMs = checkpointMs;
+
+        cluster[1].Stop();
+        cluster.Until("another is the primary", () => cluster.State!.Primary != 1);
+        cluster[1].Start();
+        cluster.Settle();
+
+        Assert.Equal(replaced, cluster[1].Server.Replaced);
+        Assert.InRange(cluster.State!.Events.Last(e => e.From == 1).PauseMs ?? -1, 0, 2000);
+    }
+
+    // Started as a standby, it would be taken for one that has all its commits.
+    [Fact]
+    public void A_primary_whose_worker_alone_ends_starts_as_a_primary()
+    {
+        var cluster = new SimulatedCluster(seed: 1);
+        cluster.MakeLeader(cluster[2]);
+
+        cluster[1].Server.IsEnding = true;
+        cluster.Until("it has reported", () => cluster[1].Record!.ReportedEpoch == 2);
+
+        Assert.Equal(1, cluster[1].Server.TakeSnapshot().Role.Upstream);
+    }
+
+    [Theory]
     [InlineData(SyncMode.Async)]
     [InlineData(SyncMode.Sync)]
     [InlineData(SyncMode.Strict)]

@@ -1,0 +1,39 @@
+// How a primary that is shut down comes back without a rewind. Its shutdown checkpoint comes after
+// its report, so the standbys wait a moment for that; and it starts as a standby, which writes no
+// more. Safety needs neither: whoever has diverged all the same is rewound.
+// Threading: as MemberState. Failure: none.
+namespace PgRaft.Core.Failover;
+
+internal sealed class CleanStop(Roles roles)
+{
+    // Writes wait as long. The checkpoint of a busy server takes longer, and is not waited for.
+    private const int CheckpointLimitMs = 1000;
+
+    /// <summary>What comes before a member's report; null = nothing.</summary>
+    public Move? Next(in Turn turn, long stateSinceMs)
+    {
+        var (state, server) = (turn.State, turn.Server);
+        var role = new RoleSettings(state.Epoch);
+        if (roles.IsLast(role) || !IsStopping(state))
+        {
+            return null;
+        }
+
+        // A server that goes on keeps its role, by which old data of it is known as a primary's.
+        // And without the role, sessions would see commits that no standby has.
+        if (turn.IsPrimary)
+        {
+            return server is { IsShuttingDown: true, Sessions: 0 }
+                ? new Move(MemberPhase.StoppingReceiver, roles.Set(role, turn.NowMs))
+                : null;
+        }
+
+        return server.IsReceiving && server.RoleUpstream == state.Primary
+            && turn.NowMs - stateSinceMs < Math.Min(CheckpointLimitMs, state.FailoverAfterMs)
+            ? new Move(MemberPhase.StoppingReceiver, IsBusy: true)
+            : null;
+    }
+
+    private static bool IsStopping(FailoverState state) => state.Events.Any(
+        e => e.Number == state.OpenEvent && e.Cause == LeaderDecision.PrimaryStops);
+}
