@@ -300,7 +300,8 @@ public sealed class LeaderState
                 : 0,
         };
         return new LeaderObservations(
-            nowMs, Permits.EndMs, members, primary, _stateSinceMs + ReportWaitMs,
+            nowMs, Permits.EndMs, members, primary,
+            _stateSinceMs + CleanStop.WaitMs(state) + ReportWaitMs,
             state.PausedUntilMs > cluster.UnixMs, _stateSinceMs + ReportWaitAfterRestartMs)
         {
             HasOldMembers = cluster.DataVersion < DataVersions.WithFailoverSections,

@@ -9,12 +9,20 @@ internal sealed class CleanStop(Roles roles)
     // Writes wait as long. The checkpoint of a busy server takes longer, and is not waited for.
     private const int CheckpointLimitMs = 1000;
 
+    /// <summary>How long standbys may hold back their reports; 0 = the primary does not stop.
+    /// </summary>
+    public static int WaitMs(FailoverState state) => state.Phase == EpochPhase.Vacant
+        && state.Events.Any(
+            e => e.Number == state.OpenEvent && e.Cause == LeaderDecision.PrimaryStops)
+        ? Math.Min(CheckpointLimitMs, state.FailoverAfterMs)
+        : 0;
+
     /// <summary>What comes before a member's report; null = nothing.</summary>
     public Move? Next(in Turn turn, long stateSinceMs)
     {
         var (state, server) = (turn.State, turn.Server);
         var role = new RoleSettings(state.Epoch);
-        if (roles.IsLast(role) || !IsStopping(state))
+        if (roles.IsLast(role) || WaitMs(state) == 0)
         {
             return null;
         }
@@ -29,11 +37,8 @@ internal sealed class CleanStop(Roles roles)
         }
 
         return server.IsReceiving && server.RoleUpstream == state.Primary
-            && turn.NowMs - stateSinceMs < Math.Min(CheckpointLimitMs, state.FailoverAfterMs)
+            && turn.NowMs - stateSinceMs < WaitMs(state)
             ? new Move(MemberPhase.StoppingReceiver, IsBusy: true)
             : null;
     }
-
-    private static bool IsStopping(FailoverState state) => state.Events.Any(
-        e => e.Number == state.OpenEvent && e.Cause == LeaderDecision.PrimaryStops);
 }

@@ -45,6 +45,22 @@ public sealed class RestartScenarios
         Assert.InRange(cluster.State!.Events.Last(e => e.From == 1).PauseMs ?? -1, 0, 2000);
     }
 
+    [Theory]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void Priority_counts_after_the_standbys_have_waited_for_a_checkpoint(int preferred)
+    {
+        var cluster = new SimulatedCluster(seed: 1);
+        cluster.MakeLeader(cluster[2]);
+        cluster[preferred].Priority = 2;
+        cluster[preferred].Server.ReloadMs = 200;
+        cluster[1].Server.CheckpointMs = 5000;
+
+        cluster[1].Stop();
+
+        Assert.Equal(preferred, cluster.State!.Primary);
+    }
+
     // Started as a standby, it would be taken for one that has all its commits.
     [Fact]
     public void A_primary_whose_worker_alone_ends_starts_as_a_primary()
