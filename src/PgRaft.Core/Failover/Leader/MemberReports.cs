@@ -180,7 +180,10 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             IsRestarted = report.IsRestarted,
             HasForeignWal = report.HasForeignWal,
             IsDelayed = report.IsDelayed,
-            Unfit = report.Unfit ?? WhyUnreachable(state, nodeId, nowMs),
+
+            // No check is made between a primary's restart and its appointment.
+            Unfit = report.Unfit
+                ?? (report.IsRestarted ? null : WhyUnreachable(state, nodeId, nowMs)),
             Checks = report.Checks,
             BacklogBytes = report.Role == ServerRole.Standby
                 ? Math.Max(0, (long)(report.EndLsn - report.ReplayedLsn))

@@ -26,6 +26,24 @@ public sealed class RestartScenarios
         Assert.Equal(1, cluster[1].Server.Wal.Timeline);
     }
 
+    [Fact]
+    public void Checks_from_before_its_restart_do_not_count_against_a_primary()
+    {
+        var cluster = new SimulatedCluster(seed: 1);
+        cluster.MakeLeader(cluster[2]);
+        cluster.Pause(600_000);
+        cluster[1].Server.IsClosed = true;
+        cluster.Run(45_000);
+
+        cluster[1].Kill();
+        cluster.Run(700);
+        cluster[1].Server.IsClosed = false;
+        cluster[1].Start();
+        cluster.Settle();
+
+        Assert.Equal((1, 2), (cluster.State!.Primary, cluster.State.Epoch));
+    }
+
     [Theory]
     [InlineData(300, null)]
     [InlineData(20_000, JoinKind.Rewind)]
