@@ -33,6 +33,11 @@
 /* How long a query may hold up a change of roles. */
 #define CONFLICT_MS 50
 
+#define WAIT_CLASS(event) ((event) & 0xFF000000U)
+
+/* Its name differs between versions. */
+#define BUFFER_PIN_CLASS 0x04000000U
+
 /* Between the order to promote this standby and the end of its recovery. */
 static bool is_promoting = false;
 
@@ -92,6 +97,15 @@ has_replayed_all(void)
 		event == (uint32) WAIT_EVENT_RECOVERY_WAL_STREAM;
 }
 
+/* A slow disk is none: the startup process also waits for its files. */
+static bool
+is_conflict(uint32 event)
+{
+	return WAIT_CLASS(event) == PG_WAIT_LOCK || WAIT_CLASS(event) == BUFFER_PIN_CLASS ||
+		event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
+		event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE;
+}
+
 /*
  * A query on a standby may hold up replay for max_standby_streaming_delay, 30 s by
  * default, and with it a change of the primary.  It is ended as PostgreSQL would end
@@ -102,12 +116,12 @@ end_conflicting_queries(void)
 {
 	static int64 since_ms = 0;
 	uint32		event = startup_wait_event();
-	TransactionId limit = (event & 0xFF000000U) == PG_WAIT_LOCK ? InvalidTransactionId :
+	TransactionId limit = WAIT_CLASS(event) == PG_WAIT_LOCK ? InvalidTransactionId :
 		XidFromFullTransactionId(ReadNextFullTransactionId());
 	bool		is_due = is_promoting ||
 		pgraft_pack_role(pgraft_role) != pg_atomic_read_u64(&pgraft_shared()->gate.role);
 
-	if (!is_due || event == 0 || has_replayed_all())
+	if (!is_due || !is_conflict(event))
 		since_ms = 0;
 	else if (since_ms == 0)
 		since_ms = pgraft_boot_ms();

@@ -146,6 +146,25 @@ public sealed class BadStandbyTests : ServerTest
             pid => pid != 0 && pid != before));
     }
 
+    [Fact]
+    public async Task A_slow_promotion_cancels_no_query_that_is_not_in_its_way()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var next = cluster.Servers[2];
+        next.Settings["recovery_end_command"] = "'sleep 0.5'";
+
+        // Replay then has no row to remove that the reader could see.
+        next.Settings["hot_standby_feedback"] = "on";
+        await next.ReloadAsync();
+        await using var reader = await next.OpenAsync();
+        await reader.ExecuteAsync("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1");
+
+        await next.ExecuteAsync("SELECT pgraft_switchover(2)");
+
+        Assert.False(await reader.ScalarAsync<bool>("SELECT pg_is_in_recovery()"));
+    }
+
     [Theory]
     [InlineData("sync", false)]
     [InlineData("strict", true)]
