@@ -146,6 +146,31 @@ public sealed class BadStandbyTests : ServerTest
             pid => pid != 0 && pid != before));
     }
 
+    [Theory]
+    [InlineData("DROP TABLE report")]
+    [InlineData("VACUUM (TRUNCATE off) report")]
+    public async Task A_query_that_holds_up_replay_is_cancelled_for_a_failover(string conflict)
+    {
+        var cluster = await ManagedCluster.StartAsync(
+            configure: s => s.Settings["max_standby_streaming_delay"] = "-1",
+            prepare: p => p.ExecuteAsync("CREATE TABLE report AS SELECT 1 AS i"));
+        Keep(cluster.Servers);
+        var old = cluster.Servers[1];
+        await using var second = await cluster.Servers[2].OpenAsync();
+        await using var third = await cluster.Servers[3].OpenAsync();
+        const string Read = "BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE report";
+        await Task.WhenAll(second.ExecuteAsync(Read), third.ExecuteAsync(Read));
+        await old.ExecuteAsync("DELETE FROM report");
+        await old.ExecuteAsync(conflict);
+        await old.ExecuteAsync("INSERT INTO probe VALUES (1)");
+        await cluster.FollowedAsync(old);
+
+        await old.KillAsync();
+
+        var reader = (await cluster.PrimaryAsync()).NodeId == 2 ? second : third;
+        await Assert.ThrowsAnyAsync<Npgsql.NpgsqlException>(() => reader.ExecuteAsync("SELECT 1"));
+    }
+
     [Fact]
     public async Task A_slow_promotion_cancels_no_query_that_is_not_in_its_way()
     {

@@ -23,7 +23,8 @@ public sealed class PatroniPathTests : ServerTest
         server.Settings["max_locks_per_transaction"] = "99";
         await server.ReloadAsync();
 
-        await Poll.UntilAsync("a pending restart", ReadAsync, j => j["pending_restart"] is not null);
+        await Poll.UntilAsync(
+            "a pending restart", ReadAsync, j => j["pending_restart"] is not null);
         Assert.Null(before["pending_restart"]);
         Assert.Equal(
             await server.ScalarAsync<DateTime>("SELECT pg_postmaster_start_time()"),
