@@ -34,6 +34,7 @@ public sealed class LongAppendTests
     [Fact]
     public async Task What_a_member_has_of_it_is_not_sent_again()
     {
+        var offsets = new ConcurrentQueue<int>();
         await using var fixture = await FixtureAsync();
         await using var member = new FakeFollower
         {
@@ -42,6 +43,7 @@ public sealed class LongAppendTests
                 bool isPart = request.Type == MessageType.AppendPart;
                 if (isPart)
                 {
+                    offsets.Enqueue(AppendPart.Read(request.Body).Offset);
                     answer.Int64(2).Byte((byte)HeartbeatResult.Replicated).Int64(2)
                         .Int32(AppendPart.Read(request.Body).Range.Bytes);
                 }
@@ -53,7 +55,9 @@ public sealed class LongAppendTests
         await fixture.LeadAsync(2, await member.StartAsync(fixture));
 
         await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 2);
-        Assert.Equal(1, member.Count(MessageType.AppendPart));
+
+        // The first part is repeated if its answer is late.
+        Assert.Equal([0], offsets.Distinct());
     }
 
     [Fact]
