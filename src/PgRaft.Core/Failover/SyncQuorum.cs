@@ -20,6 +20,9 @@ public sealed class SyncQuorum(int primary, int needed, params int[] standbys)
     /// <summary>Node ids of the standbys that count, ascending.</summary>
     public IReadOnlyList<int> Standbys { get; } = [.. standbys.Order()];
 
+    /// <summary>Whether commits may wait for a standby.</summary>
+    public bool Counts(int nodeId) => needed > 0 && Standbys.Contains(nodeId);
+
     /// <summary>Whether among some members there must be one with every commit that was answered:
     /// the primary, or so many standbys that none of the others could have been enough.</summary>
     public bool IsCoveredBy(IReadOnlyCollection<int> members) => members.Contains(primary)

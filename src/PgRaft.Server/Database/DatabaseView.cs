@@ -43,8 +43,7 @@ internal sealed record DatabaseView(
     /// <summary>Whether commits may wait for it; null = not known.</summary>
     public bool? IsSynchronous => Answer is null
         ? null
-        : IsStandby && State.Quorums[^1] is { Needed: > 0 } quorum
-            && quorum.Standbys.Contains(SelfId);
+        : IsStandby && State.Quorums[^1].Counts(SelfId);
 
     /// <summary>All members as the leader has heard them; without a leader, only this one.
     /// </summary>

@@ -103,7 +103,7 @@ internal static class PatroniJson
         json.WriteStartArray("replication");
         foreach (var standby in server.Standbys)
         {
-            bool counts = quorum.Needed > 0 && quorum.Standbys.Contains(standby.NodeId);
+            bool counts = quorum.Counts(standby.NodeId);
             json.WriteStartObject();
             json.WriteString("application_name", NameOf(standby.NodeId));
             json.WriteString("state", standby.IsCaughtUp ? "streaming" : "catchup");

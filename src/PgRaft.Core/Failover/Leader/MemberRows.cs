@@ -44,7 +44,7 @@ public static class MemberRows
             isStandby && end != 0 ? Math.Max(0, (long)(end - report.ReplayedLsn)) : null,
             getsWal ? report.LagMs / 1000.0 : null,
             !isStandby ? null
-                : quorum.Needed > 0 && quorum.Standbys.Contains(nodeId) ? "sync"
+                : quorum.Counts(nodeId) ? "sync"
                 : "async",
             $"{report.Host}:{report.Port.ToString(CultureInfo.InvariantCulture)}",
             state.Successor == nodeId && report.Note is null
