@@ -70,6 +70,9 @@
 #define pgraft_new_wait_event(name) ((uint32) PG_WAIT_EXTENSION)
 #endif
 
+/* The class of wait events whose name differs between versions. */
+#define PGRAFT_WAIT_BUFFER_PIN 0x04000000U
+
 /* Before 18 a slot that was invalidated has lost its position. */
 static inline bool
 pgraft_is_invalidated(const ReplicationSlot *slot)

@@ -92,6 +92,8 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		pgraft_make_slots(order, pgraft_find_oldest_wal());
 	else if (!RecoveryInProgress())
 		pgraft_share_leftovers();
+	if (RecoveryInProgress())
+		pgraft_hold_next_timeline();
 	if (order->upstream != 0)
 		pgraft_open_archive();
 	else if (HotStandbyActive() && RecoveryInProgress())

@@ -8,6 +8,7 @@
  */
 #include "replication/replication.h"
 
+#include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "catalog/pg_control.h"
@@ -64,6 +65,28 @@ pgraft_find_oldest_wal(void)
 			oldest = segment;
 	}
 	FreeDir(dir);
+	return oldest * wal_segment_size;
+}
+
+/*
+ * From where a primary has all WAL of its history.  Older files may be there, too: those that
+ * have waited for the archiver during a rewind or a copy, and those of abandoned timelines.
+ */
+XLogRecPtr
+pgraft_find_unbroken_wal(void)
+{
+	List	   *history = readTimeLineHistory(pgraft_timeline());
+	XLogSegNo	oldest = (pgraft_flushed_lsn() - 1) / wal_segment_size;
+	char		path[MAXPGPATH];
+
+	for (; oldest > 1; oldest--)
+	{
+		TimeLineID	timeline = tliOfPointInHistory(oldest * wal_segment_size - 1, history);
+
+		XLogFilePath(path, timeline, oldest - 1, wal_segment_size);
+		if (!pgraft_has_file(path))
+			break;
+	}
 	return oldest * wal_segment_size;
 }
 

@@ -50,6 +50,7 @@ extern bool pgraft_alter_system(const PgraftSetting *settings, int count, bool *
 extern void pgraft_note_shutdown_checkpoint(void);
 extern XLogRecPtr pgraft_started_lsn(void);
 extern XLogRecPtr pgraft_find_oldest_wal(void);
+extern XLogRecPtr pgraft_find_unbroken_wal(void);
 extern XLogRecPtr pgraft_flush_whole_records(void);
 
 /* ---- server_problems.c ---- */

@@ -35,9 +35,6 @@
 
 #define WAIT_CLASS(event) ((event) & 0xFF000000U)
 
-/* Its name differs between versions. */
-#define BUFFER_PIN_CLASS 0x04000000U
-
 /* Between the order to promote this standby and the end of its recovery. */
 static bool is_promoting = false;
 
@@ -101,7 +98,7 @@ has_replayed_all(void)
 static bool
 is_conflict(uint32 event)
 {
-	return WAIT_CLASS(event) == PG_WAIT_LOCK || WAIT_CLASS(event) == BUFFER_PIN_CLASS ||
+	return WAIT_CLASS(event) == PG_WAIT_LOCK || WAIT_CLASS(event) == PGRAFT_WAIT_BUFFER_PIN ||
 		event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
 		event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE;
 }
@@ -213,23 +210,25 @@ look_at_primary(PgraftDatabase *seen)
 {
 	static XLogRecPtr oldest = 0;
 	static int64 next_look_ms = 0;
+	uint64		permit = pgraft_read_permit();
 
+	seen->timeline = (int32) pgraft_timeline();
+	pgraft_release_timeline((TimeLineID) seen->timeline, pgraft_permit_allows(permit, true));
 	if (pgraft_boot_ms() >= next_look_ms)
 	{
 		pgraft_drop_slots_left();
-		oldest = pgraft_find_oldest_wal();
+		oldest = pgraft_find_unbroken_wal();
 		next_look_ms = pgraft_boot_ms() + OLDEST_WAL_MS;
 	}
 	seen->oldest_lsn = oldest;
 	seen->started_lsn = pgraft_started_lsn();
 
 	/* While no commit may begin, what is left is the end of those that were rolled back. */
-	if (__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_ACQUIRE) & PGRAFT_PERMIT_HELD)
+	if (permit & PGRAFT_PERMIT_HELD)
 		seen->end_lsn = pgraft_flush_whole_records();
 	else
 		seen->end_lsn = pgraft_flushed_lsn();
 	seen->stalled_ms = pgraft_stalled_ms(seen->end_lsn);
-	seen->timeline = (int32) pgraft_timeline();
 	pgraft_inherit_wal((TimeLineID) seen->timeline);
 	pgraft_note_recovery_end();
 	seen->has_checkpoint = has_checkpoint(seen->timeline);
@@ -273,8 +272,7 @@ pgraft_look_at_database(PgraftDatabase *seen)
 	seen->server_version = pgraft_server_version();
 	seen->has_settings_error = pgraft_has_settings_error();
 	seen->has_pending_restart = pgraft_has_pending_restart();
-	seen->started_unix_ms = PgStartTime / 1000 +
-		(int64) (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * SECS_PER_DAY * 1000;
+	seen->started_unix_ms = pgraft_unix_us(PgStartTime) / 1000;
 	seen->crashes = pgraft_count_crashes();
 	if (state == RECOVERY_STATE_ARCHIVE)
 	{

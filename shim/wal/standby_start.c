@@ -105,7 +105,10 @@ pgraft_prepare_standby_start(void)
 	control = get_controlfile(DataDir, &is_crc_right);
 	if (is_crc_right)
 	{
-		remove_short_segments(Max(control->minRecoveryPointTLI, control->checkPointCopy.ThisTimeLineID));
+		TimeLineID	reached = Max(control->minRecoveryPointTLI, control->checkPointCopy.ThisTimeLineID);
+
+		pgraft_remove_last_stand_ins(reached);
+		remove_short_segments(reached);
 		if (pgraft_manage_replication && access("backup_label", F_OK) != 0)
 			stay_if_past_fork(control->minRecoveryPoint, control->minRecoveryPointTLI);
 	}

@@ -19,8 +19,6 @@
 #include "access/xlogarchive.h"
 #include "replication/walreceiver.h"
 
-#define STAND_IN "# pgraft: this timeline is not a part of the cluster's history\n"
-
 static WalReceiverFunctionsType receiver_functions;
 static walrcv_identify_system_fn next_identify_system;
 static walrcv_startstreaming_fn next_start_streaming;
@@ -53,8 +51,8 @@ fetch_histories(WalReceiverConn *connection, TimeLineID own)
 	for (TimeLineID timeline = primary_timeline; timeline > own; timeline--)
 	{
 		char	   *name;
-		char	   *content = STAND_IN;
-		int			length = strlen(STAND_IN);
+		char	   *content = PGRAFT_STAND_IN;
+		int			length = strlen(PGRAFT_STAND_IN);
 		bool		is_real;
 
 		if (existsTimeLineHistory(timeline))

@@ -47,11 +47,19 @@
 #define WAKE_FOR_MS 60000
 
 /*
+ * A promotion that the member has ordered is registered within moments (new_timeline.c).
+ *
  * An inherited file that is refused counts as archived if it can be restored.  Without a
  * restore_command it counts if this command is known to refuse what the archive has: a new
  * primary tries that with its history file, right after the archive has taken it.
  */
 const char *const pgraft_archive_script =
+	"waits=50\n"
+	"while [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_UNREGISTERED_FILE "\" ] && [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_RECORD_FILE "\" ] &&\n"
+	"  [ ! -e standby.signal ] && [ ! -e " PGRAFT_RECOVERED_FILE " ]; do\n"
+	"  [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_PROMOTED_FILE "\" ] && [ $((waits -= 1)) -gt 0 ] && sleep 0.1 && continue\n"
+	"  echo \"pgraft: $1 is not archived: the cluster has not registered this server as its primary\" >&2; exit 1\n"
+	"done\n"
 	"archive; status=$?\n"
 	"if [ $status != 0 ] && [ $status -le 125 ] && grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/" INHERITED "\"; then\n"
 	"  if [ -n \"$3\" ]; then\n"
@@ -144,18 +152,23 @@ note_dropped(List *names)
 }
 
 /*
- * Before a rewind or a copy.  What has diverged belongs in no archive.
+ * Before a rewind or a copy.  What has diverged belongs in no archive, and a timeline that was
+ * never registered stays out of it also if the server starts as a standby with this data.
  */
 void
 pgraft_set_unarchived_aside(void)
 {
 	ListCell   *cell;
 	List	   *dropped = NIL;
+	char	   *unregistered = !RecoveryInProgress() && pgraft_is_unregistered() ?
+		psprintf("%08X", pgraft_timeline()) : NULL;
 
 	foreach(cell, is_archiving() ? pgraft_list_ready_wal() : NIL)
 	{
 		char	   *name = lfirst(cell);
 
+		if (unregistered != NULL && strncmp(name, unregistered, strlen(unregistered)) == 0)
+			XLogArchiveForceDone(name);
 		if (!pgraft_is_of_ended_timeline(name))
 			continue;
 		(void) mkdir(KEPT, pg_dir_create_mode);
@@ -262,19 +275,16 @@ list_earlier_segments(List *history, TimeLineID own)
 	return names;
 }
 
+/* Also of abandoned timelines: a recovery finds none beyond a number that the archive lacks. */
 static List *
 list_earlier_histories(List *history, TimeLineID own)
 {
-	ListCell   *cell;
+	TimeLineID	parent = list_length(history) < 2 ? own : ((TimeLineHistoryEntry *) lsecond(history))->tli;
 	List	   *names = NIL;
 
-	foreach(cell, history)
-	{
-		TimeLineID	timeline = ((TimeLineHistoryEntry *) lfirst(cell))->tli;
-
-		if (timeline != own && pgraft_has_file(psprintf(XLOGDIR "/%08X.history", timeline)))
+	for (TimeLineID timeline = 2; timeline < own; timeline++)
+		if ((timeline > parent || tliInHistory(timeline, history)) && pgraft_has_history(timeline))
 			names = lappend(names, psprintf("%08X.history", timeline));
-	}
 	return names;
 }
 
@@ -319,7 +329,7 @@ pgraft_inherit_wal(TimeLineID own)
 }
 
 /*
- * How many files wait for an archiver that runs.  "role" is the one in force.
+ * How many files wait for an archiver that runs and may archive.  "role" is the one in force.
  */
 int32
 pgraft_count_unarchived(bool is_primary, uint64 role)
@@ -338,6 +348,8 @@ pgraft_count_unarchived(bool is_primary, uint64 role)
 		return count;
 	counted_ms = now_ms;
 	count = list_length(pgraft_list_ready_wal());
+	if (count > 0 && is_primary && pgraft_is_unregistered())
+		count = 0;
 	role_since_ms = role != last_role ? now_ms : role_since_ms;
 	last_role = role;
 	if (count > 0 && now_ms - role_since_ms < WAKE_FOR_MS && now_ms - woken_ms >= WAKE_MS)

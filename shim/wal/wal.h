@@ -13,6 +13,12 @@
 #define PGRAFT_RECORD_FILE "database"
 #define PGRAFT_PROMOTED_FILE "promoted"
 
+/* There too: on a standby, and after its promotion until its first permit. */
+#define PGRAFT_UNREGISTERED_FILE "unregistered"
+
+/* In place of a history file.  TimelineFiles.cs writes the same. */
+#define PGRAFT_STAND_IN "# pgraft: this timeline is not a part of the cluster's history\n"
+
 /* In the data directory; see recovered.c. */
 #define PGRAFT_RECOVERED_FILE "pgraft.recovered"
 
@@ -45,6 +51,14 @@ extern void pgraft_share_leftovers(void);
 extern void pgraft_set_unarchived_aside(void);
 extern void pgraft_inherit_wal(TimeLineID own);
 extern int32 pgraft_count_unarchived(bool is_primary, uint64 role);
+
+/* ---- new_timeline.c: under which names ---- */
+
+extern bool pgraft_has_history(TimeLineID timeline);
+extern void pgraft_remove_last_stand_ins(TimeLineID reached);
+extern bool pgraft_is_unregistered(void);
+extern void pgraft_hold_next_timeline(void);
+extern void pgraft_release_timeline(TimeLineID own, bool has_permit);
 
 /* ---- recovered.c ---- */
 

@@ -86,6 +86,10 @@ public sealed class CloneTests : ServerTest
         }
 
         await primary.ExecuteAsync("CHECKPOINT");
+
+        // As one that has waited for the archiver: it is there, but those after it are not.
+        await Command.TryRunAsServerUserAsync(
+            "touch", Path.Combine(primary.DataDirectory, "pg_wal", "000000010000000000000001"));
         await standby.StartAsync();
 
         await standby.WaitForLogAsync("(clone)");

@@ -67,7 +67,8 @@ internal sealed class LocalServer(
         try
         {
             // They wait for the disk.
-            if (order is MemberOrder.Save or MemberOrder.Restart or MemberOrder.RemoveAbandoned)
+            if (order is MemberOrder.Save or MemberOrder.Restart or MemberOrder.RemoveAbandoned
+                or MemberOrder.Promote)
             {
                 await DedicatedThread.SwitchTo();
             }
@@ -80,7 +81,7 @@ internal sealed class LocalServer(
                         ? options.ConnInfoOf(host, port, selfId, role.Epoch)
                         : ""),
                 MemberOrder.SetTokens(var tokens) => database.SetTokensAsync(tokens),
-                MemberOrder.Promote => database.PromoteAsync(),
+                MemberOrder.Promote => PromoteAsync(state!.History),
                 MemberOrder.EndSessions => database.EndSessionsAsync(),
                 MemberOrder.Restart restart => RestartAsync(restart, options, answer),
                 _ => Execute(order, state),
@@ -150,6 +151,12 @@ internal sealed class LocalServer(
         }
 
         return Task.CompletedTask;
+    }
+
+    private Task<ServerState> PromoteAsync(TimelineHistory registered)
+    {
+        TimelineFiles.ReserveNumbers(databaseDirectory, registered);
+        return database.PromoteAsync();
     }
 
     private Task<ServerState> RestartAsync(

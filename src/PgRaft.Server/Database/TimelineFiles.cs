@@ -1,13 +1,19 @@
 // The timelines of a server's WAL, from the history files that PostgreSQL keeps beside it.
 // Threading: any. Failure: InvalidDataException for a file that is none; IOException.
 using System.Globalization;
+using System.Text;
 
+using PgRaft.Consensus.Storage;
 using PgRaft.Core.Failover;
 
 namespace PgRaft.Server.Database;
 
 internal static class TimelineFiles
 {
+    // PGRAFT_STAND_IN of the shim.
+    private static ReadOnlySpan<byte> StandIn =>
+        "# pgraft: this timeline is not a part of the cluster's history\n"u8;
+
     /// <summary>Without origins, which are not in the files.</summary>
     /// <param name="databaseDirectory">PostgreSQL's data directory.</param>
     /// <param name="timeline">The newest.</param>
@@ -61,6 +67,34 @@ internal static class TimelineFiles
         return true;
     }
 
+    /// <summary>Before a promotion: makes PostgreSQL skip the numbers of registered timelines that
+    /// this server never got, and that an archive may have. It would follow their real history
+    /// files, so these lie beside stand-ins until it is promoted (new_timeline.c).</summary>
+    public static void ReserveNumbers(string databaseDirectory, TimelineHistory registered)
+    {
+        var timelines = registered.Timelines;
+        int known = registered.Newest.Number;
+        while (known > timelines[0].Number && !File.Exists(PathOf(databaseDirectory, known)))
+        {
+            known--;
+        }
+
+        for (int i = 1; i < timelines.Count; i++)
+        {
+            if (timelines[i].Number > known)
+            {
+                DurableFile.Write(
+                    $"{PathOf(databaseDirectory, timelines[i].Number)}.skipped",
+                    Encoding.Latin1.GetBytes(TextOf(databaseDirectory, timelines, i)));
+            }
+        }
+
+        for (int number = known + 1; number <= registered.Newest.Number; number++)
+        {
+            DurableFile.Write(PathOf(databaseDirectory, number), StandIn);
+        }
+    }
+
     /// <summary>Two hexadecimal numbers with a slash between, as PostgreSQL writes it.</summary>
     public static ulong ParseLsn(string text)
     {
@@ -76,6 +110,33 @@ internal static class TimelineFiles
             : throw new InvalidDataException($"\"{text}\" is not a position in the WAL");
     }
 
+    // Byte for byte as PostgreSQL has written it, for an archive compares the two.
+    private static string TextOf(
+        string databaseDirectory, IReadOnlyList<Timeline> timelines, int index)
+    {
+        var (number, _, start) = timelines[index];
+        string path = PathOf(databaseDirectory, number);
+        if (File.Exists(path) && Read(databaseDirectory, number)
+            .SequenceEqual(timelines.Take(index + 1).Select(t => t with { Origin = 0 })))
+        {
+            return File.ReadAllText(path, Encoding.Latin1);
+        }
+
+        if (index == 0)
+        {
+            return "";
+        }
+
+        string before = TextOf(databaseDirectory, timelines, index - 1);
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"{before}{(before.Length == 0 ? "" : "\n")}{timelines[index - 1].Number}\t"
+                + $"{start >> 32:X}/{(uint)start:X}\tno recovery target specified\n");
+    }
+
+    private static string PathOf(string databaseDirectory, int timeline) =>
+        Path.Combine(databaseDirectory, "pg_wal", $"{timeline:X8}.history");
+
     private static bool IsHistory(string path) => Path.GetExtension(path) == ".history";
 
     // Of a file in pg_wal; 0 = it has none.
@@ -87,7 +148,7 @@ internal static class TimelineFiles
 
     private static IEnumerable<string> LinesOf(string databaseDirectory, int timeline)
     {
-        string path = Path.Combine(databaseDirectory, "pg_wal", $"{timeline:X8}.history");
+        string path = PathOf(databaseDirectory, timeline);
         return timeline == 1 || !File.Exists(path)
             ? []
             : File.ReadLines(path).Where(l => l.Trim() is { Length: > 0 } text && text[0] != '#');

@@ -1,0 +1,135 @@
+/*
+ * new_timeline.c
+ *	  Keeps servers that are promoted from one timeline from archiving under the same names.
+ *
+ * An archive refuses a different file under a name that it has, and PostgreSQL then tries
+ * for ever and archives nothing else.  It avoids that by asking the archive which numbers
+ * are taken, but cannot tell a file that is missing from an archive that is out.  So
+ *
+ * - a promoted server archives nothing before its first permit, and so nothing at all if
+ *   it was promoted by hand or its appointment has not lasted (pgraft_archive_script);
+ * - it skips the numbers of registered timelines that it never got (TimelineFiles.cs);
+ * - and it archives no ".partial" file, whose name has only the old timeline's number.  The
+ *   new timeline's first segment has the same WAL.  The file gets its name back, which
+ *   standbys that are still on an earlier timeline ask for.
+ *
+ * Threading: the worker's main thread, and the postmaster while it has no children.
+ *
+ * On failure: a line in the log, and PostgreSQL archives as it would without pgraft.
+ */
+#include "wal/wal.h"
+
+#include <unistd.h>
+
+#include "access/timeline.h"
+#include "access/xlog_internal.h"
+#include "access/xlogarchive.h"
+#include "postmaster/pgarch.h"
+#include "storage/fd.h"
+
+static char *
+history_path(TimeLineID timeline)
+{
+	return psprintf(XLOGDIR "/%08X.history", timeline);
+}
+
+/* Whether a timeline has a history file that is more than a stand-in. */
+bool
+pgraft_has_history(TimeLineID timeline)
+{
+	return pgraft_has_file(history_path(timeline)) &&
+		strcmp(pgraft_read_small_file(history_path(timeline)), PGRAFT_STAND_IN) != 0;
+}
+
+/*
+ * Before a standby starts.  It would aim at a stand-in that a promotion has left.
+ */
+void
+pgraft_remove_last_stand_ins(TimeLineID reached)
+{
+	TimeLineID	newest = reached;
+
+	while (pgraft_has_file(history_path(newest + 1)))
+		newest++;
+	for (; newest > reached && !pgraft_has_history(newest); newest--)
+		if (unlink(history_path(newest)) != 0)
+			ereport(LOG, (errmsg("pgraft: could not remove \"%s\": %m", history_path(newest))));
+}
+
+bool
+pgraft_is_unregistered(void)
+{
+	return pgraft_has_file(pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE));
+}
+
+/*
+ * On a standby, for whenever and by whomever it is promoted.
+ */
+void
+pgraft_hold_next_timeline(void)
+{
+	char	   *path = pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE);
+
+	if (!pgraft_has_file(path) && !pgraft_write_small_file(path, ""))
+		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", path)));
+}
+
+/* Marked first: the checkpointer takes a segment without a status for one to be archived. */
+static void
+take_back_partial(const TimeLineHistoryEntry *parent)
+{
+	char		name[MAXFNAMELEN];
+	char		status[MAXPGPATH];
+	char	   *partial;
+
+	XLogFileName(name, parent->tli, (parent->end - 1) / wal_segment_size, wal_segment_size);
+	partial = psprintf("%s.partial", name);
+	if (!pgraft_has_file(psprintf(XLOGDIR "/%s", partial)))
+		return;
+	XLogArchiveForceDone(name);
+	StatusFilePath(status, partial, ".ready");
+	(void) unlink(status);
+	(void) durable_rename(psprintf(XLOGDIR "/%s", partial), psprintf(XLOGDIR "/%s", name), LOG);
+}
+
+static void
+complete_promotion(TimeLineID own)
+{
+	List	   *history = readTimeLineHistory(own);
+	TimeLineHistoryEntry *parent;
+
+	if (list_length(history) < 2)
+		return;
+	parent = lsecond(history);
+	take_back_partial(parent);
+	for (TimeLineID skipped = parent->tli + 1; skipped < own; skipped++)
+	{
+		char	   *real = psprintf("%s.skipped", history_path(skipped));
+
+		if (pgraft_has_file(real))
+			(void) durable_rename(real, history_path(skipped), LOG);
+	}
+}
+
+/*
+ * At each look at a primary.  It becomes a standby only in a restart, with another worker.
+ */
+void
+pgraft_release_timeline(TimeLineID own, bool has_permit)
+{
+	static bool is_complete = false;
+	static bool is_released = false;
+	char	   *path;
+
+	if (!is_complete && pgraft_is_unregistered())
+		complete_promotion(own);
+	is_complete = true;
+	if (is_released || !has_permit)
+		return;
+	path = pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE);
+	is_released = true;
+	if (unlink(path) == 0 && XLogArchivingActive())
+		PgArchWakeup();
+	else if (pgraft_has_file(path))
+		ereport(LOG, (errmsg("pgraft: could not remove \"%s\", so no WAL is archived: %m", path)));
+}

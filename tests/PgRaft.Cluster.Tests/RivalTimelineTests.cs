@@ -1,0 +1,110 @@
+// Several servers are promoted from one timeline, and share an archive that refuses a file whose
+// name it has. An archiver that is refused tries for ever, and archives nothing after that file.
+using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
+
+namespace PgRaft.Cluster.Tests;
+
+[Trait("Category", "slow")]
+public sealed class RivalTimelineTests : ServerTest
+{
+    private const string Second = "00000002.history";
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
+
+    private readonly WalArchive _archive = new();
+
+    // No standby gets anything of it, and its primary archives nothing before it is lost.
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_timeline_that_the_cluster_has_abandoned_keeps_its_number()
+    {
+        var cluster = await StartAsync();
+        var (old, lost) = (cluster.Servers[1], cluster.Servers[2]);
+        await old.ExecuteAsync("SELECT pgraft_configure_failover('strict')");
+        await cluster.FollowedAsync(old);
+        string rules = Path.Combine(lost.DataDirectory, "pg_hba.conf");
+        lost.Settings["archive_command"] = "'false'";
+        lost.Settings["recovery_end_command"] =
+            $"'sed -i /replication/d {rules}; kill -HUP $(head -1 postmaster.pid)'";
+        await lost.ReloadAsync();
+        var switchover = lost.ExecuteAsync("SELECT pgraft_switchover(2)");
+        await Poll.UntilAsync(
+            "the timeline is registered",
+            () => cluster.Servers.Servers.Any(
+                s => s.Log().Contains("on timeline 2", StringComparison.Ordinal)));
+        await lost.KillAsync();
+        await Record.ExceptionAsync(() => switchover);
+
+        var next = await cluster.PrimaryAsync(Patience);
+
+        Assert.StartsWith("00000003", await ArchiveSegmentAsync(next), StringComparison.Ordinal);
+
+        // Without it, a recovery to the latest timeline would end before the third.
+        await ArchivedAsync(Second);
+        Assert.Equal(
+            await File.ReadAllTextAsync(
+                Path.Combine(lost.DataDirectory, "pg_wal", Second),
+                TestContext.Current.CancellationToken),
+            await File.ReadAllTextAsync(
+                Path.Combine(_archive.Location, Second), TestContext.Current.CancellationToken));
+    }
+
+    [Fact]
+    public async Task A_standby_that_is_promoted_by_hand_archives_nothing()
+    {
+        var cluster = await StartAsync();
+        var standby = cluster.Servers[3];
+
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+
+        await standby.WaitForLogAsync("making this server a standby");
+        await cluster.SettledAsync(Patience);
+        Assert.Empty(Directory.GetFiles(_archive.Location, "00000002*"));
+    }
+
+    // PostgreSQL renames the last segment of the second timeline, which the standby has to read.
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task Two_changes_within_a_segment_leave_no_partial_file_and_no_standby_behind()
+    {
+        var cluster = await StartAsync();
+        var (first, second, absent) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
+        await absent.StopAsync();
+        await second.ExecuteAsync("SELECT pgraft_switchover(2)");
+        await cluster.FollowedAsync(second, Patience);
+        await first.ExecuteAsync("SELECT pgraft_switchover(1)");
+        await ArchiveSegmentAsync(first);
+
+        await absent.StartAsync();
+
+        await cluster.FollowedAsync(first, Patience);
+        Assert.DoesNotContain("(clone)", absent.Log(), StringComparison.Ordinal);
+        Assert.Empty(Directory.GetFiles(_archive.Location, "*.partial"));
+    }
+
+    private async Task<string> ArchiveSegmentAsync(TestServer primary)
+    {
+        await primary.ExecuteAsync("INSERT INTO probe VALUES (1)");
+        string name = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
+        await ArchivedAsync(name);
+        return name;
+    }
+
+    private Task ArchivedAsync(string name) => Poll.UntilAsync(
+        $"the archive has {name}", () => File.Exists(Path.Combine(_archive.Location, name)));
+
+    // Without a restore_command, as if the archive were out of reach at each promotion.
+    private async Task<ManagedCluster> StartAsync()
+    {
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
+        {
+            _archive.Configure(server);
+            server.Settings["archive_command"] = $"'test ! -e {_archive.Location}/%f && "
+                + server.Settings["archive_command"][1..];
+            server.Settings.Remove("restore_command");
+        });
+        Keep(cluster.Servers);
+        return cluster;
+    }
+}
