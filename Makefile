@@ -14,7 +14,7 @@ SOURCE_TREE := $(patsubst %/,%,$(dir $(firstword $(MAKEFILE_LIST))))
 OBJS := $(patsubst $(SOURCE_TREE)/%.c,%.o,$(sort $(wildcard $(SOURCE_TREE)/shim/*.c $(SOURCE_TREE)/shim/*/*.c)))
 EXTENSION = pgraft
 DATA = $(notdir $(wildcard $(VPATH)/pgraft--*.sql))
-PGFILEDESC = "pgraft - Raft consensus inside PostgreSQL"
+PGFILEDESC = "pgraft - automatic failover inside PostgreSQL"
 # -isystem keeps the strict warnings to our own code.  PG_FUNCTION_ARGS and
 # PostgreSQL's hooks have arguments that not every function uses.
 PG_CPPFLAGS = -isystem $(shell $(PG_CONFIG) --includedir-server) $(PGRAFT_CPPFLAGS)

@@ -1,4 +1,4 @@
-// Connections that follow the leader, by the examples in docs/monitoring: HAProxy and pgbouncer
+// Connections that follow the primary, by the examples in docs/monitoring: HAProxy and pgbouncer
 // from Debian, and libpq.
 //
 // Threading: one test at a time, each with a cluster of its own. Failure: as the test's own.
@@ -13,50 +13,47 @@ namespace PgRaft.Cluster.Tests;
 public sealed class ProxyTests : ServerTest, IAsyncLifetime
 {
     private readonly Dictionary<int, int> _ports = [];
-    private readonly int _leader = Ports.Next();
-    private readonly int _followers = Ports.Next();
+    private readonly int _primary = Ports.Next();
+    private readonly int _standbys = Ports.Next();
     private string _directory = "";
-    private TestCluster _cluster = null!;
+    private ManagedCluster _cluster = null!;
 
     public async ValueTask InitializeAsync()
     {
         _directory = await TestRun.NewDirectoryAsync("proxy");
-        _cluster = await NewClusterAsync(
-            3, Founding.InitialCluster, server => _ports[server.NodeId] = HttpPort.Open(server));
+        _cluster = await ManagedCluster.StartAsync(
+            configure: server => _ports[server.NodeId] = HttpPort.Open(server));
+        Keep(_cluster.Servers);
     }
 
     [Fact]
-    public async Task Haproxy_follows_the_leader_over_a_failover()
+    public async Task Haproxy_follows_the_primary_over_a_failover()
     {
-        var first = await _cluster.LeaderAsync();
+        var first = await _cluster.PrimaryAsync();
         using var haproxy = await StartHaproxyAsync();
 
-        await NodeBehindAsync(_leader, id => id == first.NodeId);
-        await NodeBehindAsync(_followers, id => id != first.NodeId);
+        await NodeBehindAsync(_primary, id => id == first.NodeId);
+        await NodeBehindAsync(_standbys, id => id != first.NodeId);
         await first.KillAsync();
-        var second = await _cluster.LeaderAsync();
-        await NodeBehindAsync(_leader, id => id == second.NodeId);
+        var second = await _cluster.PrimaryAsync();
+        await NodeBehindAsync(_primary, id => id == second.NodeId);
     }
 
-    // The old leader lives: only HAProxy can end the pool's connections to it.
     [Fact]
-    public async Task Pgbouncer_behind_haproxy_leaves_a_leader_that_hands_over()
+    public async Task Pgbouncer_behind_haproxy_leaves_a_primary_that_hands_over()
     {
         var pool = Ports.Next();
-        var first = await _cluster.LeaderAsync();
         using var haproxy = await StartHaproxyAsync();
         using var pgbouncer = await StartPgbouncerAsync(pool);
 
-        await NodeBehindAsync(pool, id => id == first.NodeId);
-        var second = _cluster.Servers.First(s => s != first);
-        await Handover.UntilAsync(_cluster, second);
-        await NodeBehindAsync(pool, id => id == second.NodeId);
-        Assert.True(await first.ScalarAsync<bool>("SELECT NOT pgraft_is_leader()"));
+        await NodeBehindAsync(pool, id => id == 1);
+        await _cluster.Servers[2].ExecuteAsync("SELECT pgraft_switchover(2)");
+        await NodeBehindAsync(pool, id => id == 2);
     }
 
     // The first proxy is down, as it may be together with the machine that it is on.
     [Fact]
-    public async Task Libpq_finds_the_leader_behind_the_proxy_that_is_up()
+    public async Task Libpq_finds_the_primary_behind_the_proxy_that_is_up()
     {
         var text = await File.ReadAllTextAsync(
             Path.Combine(TestRun.Top, "docs/high-availability.md"),
@@ -66,18 +63,18 @@ public sealed class ProxyTests : ServerTest, IAsyncLifetime
         var words = example.Split('"')[1]
             .Replace("10.0.1.10,10.0.1.20", "127.0.0.1,127.0.0.1", StringComparison.Ordinal)
             .Replace(
-                "port=5000", $"port={Number(Ports.Next())},{Number(_leader)}",
+                "port=5000", $"port={Number(Ports.Next())},{Number(_primary)}",
                 StringComparison.Ordinal)
             .Replace("dbname=app", "dbname=postgres", StringComparison.Ordinal)
             + $" user={TestRun.SuperUser}";
-        var leader = await _cluster.LeaderAsync();
+        var primary = await _cluster.PrimaryAsync();
         using var haproxy = await StartHaproxyAsync();
-        await NodeBehindAsync(_leader, id => id == leader.NodeId);
+        await NodeBehindAsync(_primary, id => id == primary.NodeId);
 
         var shown = await Command.RunPostgresAsync(
             "psql", "-X", "-At", "-c", "SELECT current_setting('pgraft.node_id')", words);
 
-        Assert.Equal(Number(leader.NodeId), shown.Trim());
+        Assert.Equal(Number(primary.NodeId), shown.Trim());
     }
 
     private static string Number(long number)
@@ -116,7 +113,7 @@ public sealed class ProxyTests : ServerTest, IAsyncLifetime
     {
         var config = await ExampleAsync("haproxy.cfg", text =>
         {
-            foreach (var server in _cluster.Servers)
+            foreach (var server in _cluster.Servers.Servers)
             {
                 text = text.Replace(
                     $"10.0.1.1{Number(server.NodeId)}:5432 check port 9100",
@@ -126,18 +123,18 @@ public sealed class ProxyTests : ServerTest, IAsyncLifetime
 
             // One section in the short form, by which HAProxy sends OPTIONS.
             return text
-                .Replace("httpchk GET /follower", "httpchk /follower", StringComparison.Ordinal)
-                .Replace("*:5000", $"127.0.0.1:{Number(_leader)}", StringComparison.Ordinal)
-                .Replace("*:5001", $"127.0.0.1:{Number(_followers)}", StringComparison.Ordinal);
+                .Replace("httpchk GET /replica", "httpchk /replica", StringComparison.Ordinal)
+                .Replace("*:5000", $"127.0.0.1:{Number(_primary)}", StringComparison.Ordinal)
+                .Replace("*:5001", $"127.0.0.1:{Number(_standbys)}", StringComparison.Ordinal);
         });
         var haproxy = Background.Start("/usr/sbin/haproxy", "-db", "-f", config);
 
-        // Before its first checks it takes every member for the leader, as the page says.
-        var leader = await _cluster.LeaderAsync();
+        // Before its first checks it takes every server for the primary.
+        var primary = await _cluster.PrimaryAsync();
         await Poll.UntilAsync(
-            "HAProxy knows who does not lead",
-            () => _cluster.Servers.Where(s => s != leader).All(s => haproxy.Output.Contains(
-                $"leader/node{Number(s.NodeId)} is DOWN", StringComparison.Ordinal)));
+            "HAProxy knows the standbys",
+            () => _cluster.Servers.Servers.Where(s => s != primary).All(s => haproxy.Output
+                .Contains($"primary/node{Number(s.NodeId)} is DOWN", StringComparison.Ordinal)));
         return haproxy;
     }
 
@@ -148,7 +145,7 @@ public sealed class ProxyTests : ServerTest, IAsyncLifetime
             users, $"\"{TestRun.SuperUser}\" \"\"\n", TestContext.Current.CancellationToken);
         var config = await ExampleAsync("pgbouncer.ini", text => text
             .Replace(
-                "host=10.0.1.10 port=5000", $"host=127.0.0.1 port={Number(_leader)}",
+                "host=10.0.1.10 port=5000", $"host=127.0.0.1 port={Number(_primary)}",
                 StringComparison.Ordinal)
             .Replace("listen_addr = *", "listen_addr = 127.0.0.1", StringComparison.Ordinal)
             .Replace("6432", Number(port), StringComparison.Ordinal)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Does the main job with three members, in a clean Debian, where docs/installation.md
+# Does the main job with three members, in a clean Debian, where pages of the manual
 # and perhaps a package lie beside this script: installs, configures and founds
-# by the page's commands, writes through one member and reads through another,
+# by the pages' commands, writes through one member and reads through another,
 # kills the leader, goes on.  With a package also: replaces and purges it under
 # running servers.
 #
@@ -24,10 +24,10 @@ fail()
 }
 trap 'fail "line $LINENO: $BASH_COMMAND"' ERR
 
-# The page's commands of one kind, for this PostgreSQL.
+# The pages' commands of one kind, for this PostgreSQL.
 commands()
 {
-    awk -v kind="\`\`\`sh $1" '$0 == kind { on = 1; next } /^```/ { on = 0 } on' installation.md |
+    awk -v kind="\`\`\`sh $1" '$0 == kind { on = 1; next } /^```/ { on = 0 } on' ./*.md |
         sed "s/postgresql-15/postgresql-$MAJOR/; s/postgresql\/15/postgresql\/$MAJOR/; s/ 15 / $MAJOR /"
 }
 

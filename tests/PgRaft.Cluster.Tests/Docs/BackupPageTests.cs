@@ -103,7 +103,7 @@ public sealed class BackupPageTests
             Shows(2, "SELECT 1", "…pgraft: this server is not the primary at present…"),
             Run(2, """
                 export PGOPTIONS='-c default_transaction_read_only=on'
-                psql -X -c "SELECT pgraft_recover_cluster('main')"
+                psql -X -c "SELECT pgraft_recover_cluster('shop')"
                 """),
             Shows(2, "INSERT INTO kept VALUES ('newer') RETURNING row", "newer"),
         ]),

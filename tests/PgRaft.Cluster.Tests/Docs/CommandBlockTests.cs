@@ -11,7 +11,7 @@ namespace PgRaft.Cluster.Tests.Docs;
 
 public sealed class CommandBlockTests
 {
-    private const int Servers = 7;
+    private const int Servers = 3;
 
     // Running this test is how it is executed.
     private const string TestCommand = "make test";
@@ -20,9 +20,9 @@ public sealed class CommandBlockTests
 
     [Theory]
     [Trait("Category", "slow")]
-    [InlineData("README.md")]
-    [InlineData("docs/quick-start.md")]
-    public async Task Every_command_block_does_what_the_page_says(string path)
+    [InlineData("README.md", false)]
+    [InlineData("docs/quick-start.md", true)]
+    public async Task Every_command_block_does_what_the_page_says(string path, bool hasServers)
     {
         var page = new DocPage(path);
         Assert.All(
@@ -33,9 +33,15 @@ public sealed class CommandBlockTests
             .ToArray();
         var server = page.Blocks.Where(b => b.Kind == "sh server").ToArray();
         Assert.NotEmpty(build);
-        Assert.NotEmpty(server);
 
         Compare(path, build, await DocShell.RunAsync(path, build, "", asServerUser: false));
+        if (!hasServers)
+        {
+            Assert.Empty(server);
+            return;
+        }
+
+        Assert.NotEmpty(server);
         var directory = Path.Combine(await TestRun.NewDirectoryAsync("doc"), "servers");
         try
         {

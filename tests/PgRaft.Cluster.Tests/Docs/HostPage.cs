@@ -11,7 +11,8 @@
 // host, the block is repeated until it prints that.
 //
 // Host N has the address 10.0.1.1N and a server that runs, with pgraft loaded, the extension
-// created, node id N, and data below /var/lib/postgresql.
+// created, node id N, and data below /var/lib/postgresql. With a managed database, host 1 has the
+// primary, and a host that is no member has only the password file.
 //
 // Threading: one test a page. Failure: the line of the block, what it printed, and the end of the
 // servers' logs; where network namespaces are not permitted the test is skipped.
@@ -34,12 +35,13 @@ internal sealed class HostPage : IAsyncDisposable
 
     /// <summary>Makes the hosts. The first of them are members of one cluster, the others wait to
     /// be added.</summary>
-    public static async Task<HostPage> CreateAsync(string path, int members, int others = 0)
+    public static async Task<HostPage> CreateAsync(
+        string path, int members, int others = 0, bool isManaged = false)
     {
         var page = new HostPage(new DocPage(path), await DocHosts.CreateAsync(members + others));
         try
         {
-            await page.PrepareAsync(members);
+            await (isManaged ? page.PrepareManagedAsync(members) : page.PrepareAsync(members));
             return page;
         }
         catch
@@ -77,6 +79,57 @@ internal sealed class HostPage : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _hosts.DisposeAsync();
 
+    // What differs between the hosts only here is in a file beside the data, and so not copied.
+    private async Task PrepareManagedAsync(int members)
+    {
+        const string Replicator = "user=replicator passfile=/var/lib/postgresql/replicator.pgpass";
+        foreach (int host in _hosts.Numbers)
+        {
+            await RunOnAsync(host, $"""
+                (umask 077; echo '*:*:*:replicator:secret' >replicator.pgpass)
+                cat >host.conf <<'CONF'
+                unix_socket_directories = '/var/lib/postgresql'
+                pgraft.data_dir = '/var/lib/postgresql/pgraft'
+                pgraft.replication_conninfo = '{Replicator}'
+                CONF
+                """);
+        }
+
+        await RunOnAsync(1, """
+            initdb -N -A trust -U postgres >/dev/null
+            cat >>"$PGDATA/postgresql.conf" <<'CONF'
+            include '../host.conf'
+            listen_addresses = '*'
+            wal_log_hints = on
+            shared_preload_libraries = 'pgraft'
+            pgraft.cluster_id = 'shop'
+            pgraft.address = '10.0.1.11'
+            pgraft.manage_replication = on
+            CONF
+            echo 'host all,replication all samenet scram-sha-256' >>"$PGDATA/pg_hba.conf"
+            pg_ctl start
+            psql -qX -c "CREATE ROLE replicator SUPERUSER LOGIN PASSWORD 'secret'"
+            psql -qX -c 'CREATE EXTENSION pgraft'
+            """);
+        await InitAsync();
+        for (int host = 2; host <= members; host++)
+        {
+            await RunOnAsync(host, $"""
+                pg_basebackup -R -c fast -D "$PGDATA" -d 'host=10.0.1.11 {Replicator}'
+                cat >>"$PGDATA/postgresql.conf" <<'CONF'
+                pgraft.node_id = {host}
+                pgraft.address = '10.0.1.1{host}'
+                CONF
+                pg_ctl start
+                """);
+        }
+
+        await AddAsync(members);
+
+        // The page names the primary, which a busy machine must not change.
+        await RunOnAsync(1, "psql -qX -c \"SELECT pgraft_configure_failover(NULL, NULL, '5 s')\"");
+    }
+
     private async Task PrepareAsync(int members)
     {
         foreach (int host in _hosts.Numbers)
@@ -87,7 +140,7 @@ internal sealed class HostPage : IAsyncDisposable
                 listen_addresses = '*'
                 unix_socket_directories = '/var/lib/postgresql'
                 shared_preload_libraries = 'pgraft'
-                pgraft.cluster_id = 'main'
+                pgraft.cluster_id = 'shop'
                 pgraft.node_id = {host}
                 pgraft.address = '10.0.1.1{host}'
                 pgraft.data_dir = '/var/lib/postgresql/pgraft'
@@ -97,8 +150,18 @@ internal sealed class HostPage : IAsyncDisposable
                 """);
         }
 
+        await InitAsync();
+        await AddAsync(members);
+    }
+
+    private async Task InitAsync()
+    {
         await UntilAsync(1, "SELECT pgraft_get_worker_state()", "WAITING");
         await RunOnAsync(1, "psql -qX -c 'SELECT pgraft_init()'");
+    }
+
+    private async Task AddAsync(int members)
+    {
         for (int host = 2; host <= members; host++)
         {
             await UntilAsync(host, "SELECT pgraft_get_worker_state()", "WAITING");
@@ -182,7 +245,7 @@ internal sealed class HostPage : IAsyncDisposable
         string all = "";
         foreach (int host in _hosts.Numbers)
         {
-            all += $"--- host {host}\n{await RunOnAsync(host, "tail -n 30 \"$PGHOST/log\"")}";
+            all += $"--- host {host}\n{await RunOnAsync(host, "tail -n 30 log || :")}";
         }
 
         return all;

@@ -1,5 +1,5 @@
-// The page on operations as an administrator would follow it: members are added, restarted,
-// replaced and removed, and the leader crashes. What it says of a managed database is tried on one.
+// The page on operations as an administrator would follow it: servers of a managed database are
+// added, restarted and removed, and the primary crashes.
 // HostBlockTests has the commands for a host's root.
 //
 // Threading: one test at a time, with servers of its own. Failure: the line of the block and what
@@ -15,7 +15,7 @@ public sealed class OperationsPageTests : ServerTest
     public async Task The_steps_of_the_page_work_on_real_hosts()
     {
         await using var page = await HostPage.CreateAsync(
-            "docs/operations.md", members: 3, others: 3);
+            "docs/operations.md", members: 3, others: 1, isManaged: true);
         Assert.True(await page.RunAsync() > 15);
     }
 
