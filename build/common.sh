@@ -124,3 +124,14 @@ stage_bindir()
 {
     printf '%s%s\n' "$PGRAFT_STAGE" "$("$PG_CONFIG" --bindir)"
 }
+
+# The time of the commit, which all files of a source archive have.
+source_time()
+{
+    git --git-dir="$PGRAFT_ROOT/.git" log -1 --format=%ct 2>/dev/null || stat -c %Y "$PGRAFT_ROOT/pgraft.control"
+}
+
+release_version()
+{
+    sed -n "s/^default_version = '\(.*\)'/\1/p" "$PGRAFT_ROOT/pgraft.control"
+}

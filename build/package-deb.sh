@@ -43,17 +43,11 @@ install_missing_tools()
     install_packages "${missing[@]}"
 }
 
-# The time of the commit, which all files of a source archive have.
-source_time()
-{
-    git --git-dir="$PGRAFT_ROOT/.git" log -1 --format=%ct 2>/dev/null || stat -c %Y "$PGRAFT_ROOT/pgraft.control"
-}
-
 # With the time in the revision, packages of a newer commit are an upgrade to apt.
 write_changelog()
 {
     local version time
-    version=$(sed -n "s/^default_version = '\(.*\)'/\1/p" "$PGRAFT_ROOT/pgraft.control")
+    version=$(release_version)
     time=$(source_time)
     cat <<CHANGELOG
 pgraft ($version-$(date -u -d "@$time" +%Y%m%d.%H%M)) unstable; urgency=medium

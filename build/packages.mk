@@ -1,9 +1,12 @@
 # Targets for those who package pgraft; the Makefile includes this file.
 
-.PHONY: deb dist installcheck
+.PHONY: deb rpm dist installcheck
 
 deb: core ## Debian packages below artifacts/deb, one for each installed PostgreSQL
 	@$(TOP)/build/package-deb.sh$(GIVE_BACK)
+
+rpm: all ## an RPM below artifacts/rpm, for the major version of PG_CONFIG
+	@$(TOP)/build/package-rpm.sh$(GIVE_BACK)
 
 dist: ## source archive below artifacts/, as PGXN takes it
 	@$(TOP)/build/package-dist.sh$(GIVE_BACK)

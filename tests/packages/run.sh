@@ -2,7 +2,7 @@
 # Installs pgraft in a clean Debian without .NET, in each form that people get it
 # in, and does the main job there with three members.
 #
-#	tests/packages/run.sh [package] [clone] [archive]		(default: all)
+#	tests/packages/run.sh [package] [rpm] [clone] [archive]		(default: all)
 #
 # The Debian is made once, from the mirrors that this machine uses, and kept below
 # PGRAFT_PACKAGES_CACHE (default artifacts/packages).  Each test has a copy of it in
@@ -101,6 +101,27 @@ test_package()
     run_members package
 }
 
+# There is no Red Hat here: it is installed into an empty directory, compared, and removed.
+test_rpm()
+{
+    local root=$PWD/root home=$PWD/root/usr/pgsql-$MAJOR package file
+    make -s -C "$PGRAFT_ROOT" rpm
+    package=$(printf '%s\n' "$PGRAFT_ROOT/artifacts/rpm/pgraft_$MAJOR-$(release_version)-"*.rpm)
+    rpm -qp --requires "$package" | grep "^postgresql$MAJOR-server >= $MAJOR\."
+    rpm --root "$root" --install --nodeps "$package"
+    make -s -C "$PGRAFT_ROOT" install DESTDIR="$PWD/files"
+    while read -r file; do
+        case $file in
+            *.so) cmp "$file" "$home/lib/${file##*/}" ;;
+            *.sql | *.control) cmp "$file" "$home/share/extension/${file##*/}" ;;
+            *) cmp "$file" "$root/usr/share/licenses/pgraft_$MAJOR/${file##*/}" ;;
+        esac
+    done < <(find files -type f)
+    [ -x "$home/lib/pgraft_core.so" ] || die "there is no core library"
+    rpm --root "$root" --erase "pgraft_$MAJOR"
+    [ -z "$(find "$root/usr" -type f)" ] || die "files are left after the removal"
+}
+
 test_clone()
 {
     git clone -q "file://$PGRAFT_ROOT" clone
@@ -163,7 +184,7 @@ main()
 {
     local name
     local -i passed=0 failed=0
-    [ $# -gt 0 ] || set -- package clone archive
+    [ $# -gt 0 ] || set -- package rpm clone archive
     if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
         say "packages: only root can do this, and only on Debian"
         printf '0 passed, 0 failed, %d skipped\n' $#

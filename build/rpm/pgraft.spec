@@ -1,0 +1,39 @@
+# For the PostgreSQL packages of yum.postgresql.org.  build/package-rpm.sh defines the macros that begin
+# with pgraft_, and has built the files before.
+%global home /usr/pgsql-%{pgraft_major}
+
+# The libraries are packed as they were built.
+%global debug_package %{nil}
+%global __os_install_post %{nil}
+%global _build_id_links none
+
+# Only PostgreSQL loads them.
+%global __provides_exclude_from ^%{home}/lib/
+
+Name: pgraft_%{pgraft_major}
+Version: %{pgraft_version}
+Release: %{pgraft_release}
+Summary: Automatic failover inside PostgreSQL %{pgraft_major}
+License: PostgreSQL AND MIT
+Requires: postgresql%{pgraft_major}-server >= %{pgraft_server}
+Recommends: openssl-libs
+
+%description
+Three or more PostgreSQL servers agree, by the Raft consensus algorithm, which
+of them is the primary. They replace it when it fails, without losing an
+acknowledged commit, and take it back as a standby. They need no other system
+beside the database.
+
+pgraft works after it has been added to shared_preload_libraries and the server
+was restarted. It manages replication only with pgraft.manage_replication on.
+
+%install
+cd '%{pgraft_files}'
+install -D -m 755 -t '%{buildroot}%{home}/lib' lib/*.so
+install -D -m 644 -t '%{buildroot}%{home}/share/extension' extension/*
+install -D -m 644 -t '%{buildroot}/usr/share/licenses/%{name}' licenses/*
+
+%files
+%{home}/lib/*.so
+%{home}/share/extension/*
+%license /usr/share/licenses/%{name}
