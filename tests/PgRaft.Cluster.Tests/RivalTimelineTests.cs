@@ -63,6 +63,24 @@ public sealed class RivalTimelineTests : ServerTest
         Assert.Empty(Directory.GetFiles(_archive.Location, "00000002*"));
     }
 
+    // PostgreSQL would aim at that timeline, and refuse to start.
+    [Fact]
+    public async Task A_standby_starts_with_the_stand_in_of_a_promotion_that_was_cut_short()
+    {
+        var cluster = await StartAsync();
+        var standby = cluster.Servers[3];
+        await standby.StopAsync();
+        await File.WriteAllTextAsync(
+            Path.Combine(standby.DataDirectory, "pg_wal", Second),
+            "# pgraft: this timeline is not a part of the cluster's history\n",
+            TestContext.Current.CancellationToken);
+
+        await standby.StartAsync();
+
+        await cluster.FollowedAsync(cluster.Servers[1]);
+        Assert.False(File.Exists(Path.Combine(standby.DataDirectory, "pg_wal", Second)));
+    }
+
     // PostgreSQL renames the last segment of the second timeline, which the standby has to read.
     [Fact]
     [Trait("Category", "versions")]
