@@ -183,10 +183,7 @@ failed=0
 copy_tree() {
     cp -r "$top/src" "$top/build" "$top/global.json" "$top/.editorconfig" "$work/"
     mkdir "$work/tests" "$work/guards"
-    cp -r "$top/tests/Directory.Build.props" "$top/tests/PgRaft.Core.Tests" \
-        "$top/tests/PgRaft.Consensus.Tests" "$top/tests/PgRaft.Server.Tests" \
-        "$top/tests/PgRaft.Histories" "$top/tests/PgRaft.Harness" "$top/tests/PgRaft.Chaos" \
-        "$top/tests/abi" "$work/tests/"
+    cp -r "$top/tests/Directory.Build.props" "$top"/tests/PgRaft.* "$top/tests/abi" "$work/tests/"
 }
 
 # Style is not the question here: a guard taken out may leave something unused. Unsafe code is
