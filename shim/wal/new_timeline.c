@@ -47,11 +47,7 @@ pgraft_has_history(TimeLineID timeline)
 void
 pgraft_remove_last_stand_ins(TimeLineID reached)
 {
-	TimeLineID	newest = reached;
-
-	while (pgraft_has_file(history_path(newest + 1)))
-		newest++;
-	for (; newest > reached && !pgraft_has_history(newest); newest--)
+	for (TimeLineID newest = findNewestTimeLine(reached); newest > reached && !pgraft_has_history(newest); newest--)
 		if (unlink(history_path(newest)) != 0)
 			ereport(LOG, (errmsg("pgraft: could not remove \"%s\": %m", history_path(newest))));
 }
