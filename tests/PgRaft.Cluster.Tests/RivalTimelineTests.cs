@@ -41,7 +41,7 @@ public sealed class RivalTimelineTests : ServerTest
         Assert.StartsWith("00000003", await ArchiveSegmentAsync(next), StringComparison.Ordinal);
 
         // Without it, a recovery to the latest timeline would end before the third.
-        await ArchivedAsync(Second);
+        await _archive.WaitForAsync([Second]);
         Assert.Equal(
             await File.ReadAllTextAsync(
                 Path.Combine(lost.DataDirectory, "pg_wal", Second),
@@ -105,12 +105,9 @@ public sealed class RivalTimelineTests : ServerTest
     {
         await primary.ExecuteAsync("INSERT INTO probe VALUES (1)");
         string name = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
-        await ArchivedAsync(name);
+        await _archive.WaitForAsync([name]);
         return name;
     }
-
-    private Task ArchivedAsync(string name) => Poll.UntilAsync(
-        $"the archive has {name}", () => File.Exists(Path.Combine(_archive.Location, name)));
 
     // Without a restore_command, as if the archive were out of reach at each promotion.
     private async Task<ManagedCluster> StartAsync()
@@ -118,8 +115,7 @@ public sealed class RivalTimelineTests : ServerTest
         var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             _archive.Configure(server);
-            server.Settings["archive_command"] = $"'test ! -e {_archive.Location}/%f && "
-                + server.Settings["archive_command"][1..];
+            _archive.RefuseExisting(server);
             server.Settings.Remove("restore_command");
         });
         Keep(cluster.Servers);

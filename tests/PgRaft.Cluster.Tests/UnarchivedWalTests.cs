@@ -113,10 +113,7 @@ public sealed class UnarchivedWalTests : ServerTest
         return names;
     }
 
-    private Task ArchivedAsync(string[] names) => Poll.UntilAsync(
-        $"the archive has {string.Join(", ", names)}",
-        () => names.All(name => File.Exists(Path.Combine(_archive.Location, name))),
-        Patience);
+    private Task ArchivedAsync(string[] names) => _archive.WaitForAsync(names, Patience);
 
     // No server can archive when it returns.
     private async Task<ManagedCluster> StartAsync(bool canRestore)
@@ -124,9 +121,9 @@ public sealed class UnarchivedWalTests : ServerTest
         var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             _archive.Configure(server);
+            _archive.RefuseExisting(server);
             server.Settings["archive_command"] =
-                $"'test ! -e {OutageOf(server)} -a ! -e {_archive.Location}/%f && "
-                + server.Settings["archive_command"][1..];
+                $"'test ! -e {OutageOf(server)} && {server.Settings["archive_command"][1..]}";
             server.Settings["min_wal_size"] = server.Settings["max_wal_size"] = "32MB";
             if (!canRestore)
             {

@@ -29,6 +29,16 @@ internal sealed class WalArchive
         server.Settings["restore_command"] = $"'cp {_directory}/%f %p'";
     }
 
+    /// <summary>After Configure: the server's command fails for a file that the archive has, as
+    /// the example in PostgreSQL's manual does.</summary>
+    public void RefuseExisting(TestServer server) => server.Settings["archive_command"] =
+        $"'test ! -e {Location}/%f && {server.Settings["archive_command"][1..]}";
+
+    public Task WaitForAsync(string[] names, TimeSpan? deadline = null) => Poll.UntilAsync(
+        $"the archive has {string.Join(", ", names)}",
+        () => names.All(name => File.Exists(Path.Combine(Location, name))),
+        deadline);
+
     /// <summary>Adds a file of a server's pg_wal as it is now.</summary>
     public async Task AddAsync(TestServer from, string file)
     {
