@@ -100,6 +100,16 @@ pgraft_is_of_ended_timeline(const char *name)
 	return false;
 }
 
+/* Whether the member has written down timelines, and this is none of them. */
+bool
+pgraft_is_foreign_timeline(TimeLineID timeline, XLogRecPtr start)
+{
+	const char *text = pgraft_read_small_file(pgraft_in_data_dir(TIMELINES));
+
+	return text[0] != '\0' &&
+		strstr(psprintf("\n%s", text), psprintf("\n%u %X/%X\n", timeline, LSN_FORMAT_ARGS(start))) == NULL;
+}
+
 /* Not synced: every start decides again. */
 void
 pgraft_close_archive(void)

@@ -5,6 +5,9 @@
  * A standby that has diverged, or whose data somebody has recovered, must stream nothing:
  * it would confirm commits that it cannot replay.
  *
+ * A wrong address can lead to a promoted copy of the database.  PostgreSQL would aim at its
+ * timeline for good, so that is compared with the cluster's before any file is written.
+ *
  * A promoted server skips the numbers of foreign timelines in the archive.  PostgreSQL
  * finds a timeline only if there are history files for all numbers below it, and those
  * are not restored (archived_wal.c), so empty ones stand in for them.
@@ -17,6 +20,7 @@
 
 #include "access/timeline.h"
 #include "access/xlogarchive.h"
+#include "gate/gate.h"
 #include "replication/walreceiver.h"
 
 static WalReceiverFunctionsType receiver_functions;
@@ -69,6 +73,38 @@ fetch_histories(WalReceiverConn *connection, TimeLineID own)
 	}
 }
 
+/* The last line of a history file has that. */
+static XLogRecPtr
+start_of_primary_timeline(WalReceiverConn *connection)
+{
+	char	   *name;
+	char	   *content;
+	int			length;
+	uint32		high = 0;
+	uint32		low = 0;
+
+	if (primary_timeline == 1)
+		return InvalidXLogRecPtr;
+	walrcv_readtimelinehistoryfile(connection, primary_timeline, &name, &content, &length);
+	for (char *rest = pnstrdup(content, length); rest != NULL;)
+		(void) sscanf(strsep(&rest, "\n"), "%*u %X/%X", &high, &low);
+	return (uint64) high << 32 | low;
+}
+
+/* The member writes down the timelines before it names a primary; a new copy has named its own. */
+static void
+require_registered_timeline(WalReceiverConn *connection)
+{
+	if (strstr(PrimaryConnInfo, PGRAFT_TOKEN_OPTION) != NULL &&
+		pgraft_is_foreign_timeline(primary_timeline, start_of_primary_timeline(connection)))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: the server at the primary's address is on a timeline %u that the cluster has not registered",
+						primary_timeline),
+				 errdetail("It may be a promoted copy of the database. This server takes nothing from it."),
+				 errhint("Check \"pgraft.replication_address\" on the primary, and where its host name leads.")));
+}
+
 /* A primary answers only while the epoch of this standby lasts. */
 static char *
 identify_system(WalReceiverConn *connection, TimeLineID *timeline)
@@ -85,6 +121,7 @@ identify_system(WalReceiverConn *connection, TimeLineID *timeline)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pgraft: this server follows no primary, because its data comes from a recovery that pgraft did not order"),
 				 errhint("See backup-and-recovery.md for how to keep or discard the data.")));
+	require_registered_timeline(connection);
 	(void) GetXLogReplayRecPtr(&replayed_on);
 	fetch_histories(connection, Max(replayed_on, 1));
 	pgraft_open_archive();

@@ -41,6 +41,7 @@ extern void pgraft_prepare_restore(void);
 extern void pgraft_close_archive(void);
 extern void pgraft_open_archive(void);
 extern bool pgraft_is_of_ended_timeline(const char *name);
+extern bool pgraft_is_foreign_timeline(TimeLineID timeline, XLogRecPtr start);
 
 /* ---- unarchived_wal.c: what is archived ---- */
 

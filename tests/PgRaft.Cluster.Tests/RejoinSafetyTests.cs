@@ -82,6 +82,38 @@ public sealed class RejoinSafetyTests : ServerTest
         await cluster.FollowedAsync(primary);
     }
 
+    // The copy's timeline is first unknown to the cluster, and then has the number of its own.
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [Trait("Category", "versions")]
+    public async Task A_standby_takes_no_timeline_from_a_promoted_copy(int primaryId)
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, standby) = (cluster.Servers[primaryId], cluster.Servers[3]);
+        var copy = await Standby.OfAsync(Keep(new TestCluster()), cluster.Servers[1], 5);
+        await StartPlainAsync(copy);
+        await copy.ExecuteAsync("SELECT pg_promote()");
+        await copy.ExecuteAsync("SELECT pg_create_physical_replication_slot('pgraft_3')");
+        if (primaryId == 2)
+        {
+            await cluster.Servers[1].ExecuteAsync("INSERT INTO probe VALUES (1)");
+            await primary.ExecuteAsync("SELECT pgraft_switchover(2)");
+        }
+
+        await cluster.FollowedAsync(primary);
+        await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
+
+        await NamesAsync(primary, copy);
+
+        await standby.WaitForLogAsync("is on a timeline 2 that the cluster has not registered");
+        await NamesAsync(primary, primary);
+        await primary.ExecuteAsync("INSERT INTO probe VALUES (7)");
+        await cluster.FollowedAsync(primary);
+        Assert.DoesNotContain(Rejoined, standby.Log(), StringComparison.Ordinal);
+    }
+
     // With so many subtransactions at its last checkpoint it takes connections only after newer
     // WAL, and a postmaster that has seen a crash starts no worker before that.
     [Fact]
@@ -121,14 +153,13 @@ public sealed class RejoinSafetyTests : ServerTest
         return server.StartAsync();
     }
 
-    // A standby that is connected stays so.
     private static async Task NamesAsync(TestServer primary, TestServer named)
     {
         primary.Settings["pgraft.replication_address"] = $"'127.0.0.1:{named.Port}'";
         await primary.ReloadAsync();
         await Poll.UntilAsync("the cluster knows it", () => primary.ScalarAsync<bool>(
-            "SELECT address = $1 FROM pgraft.cluster WHERE node_id = 1",
-            $"127.0.0.1:{named.Port}"));
+            "SELECT address = $1 FROM pgraft.cluster WHERE node_id = $2",
+            $"127.0.0.1:{named.Port}", primary.NodeId));
     }
 
     private static Task NotedAsync(TestServer primary, string pattern) => Poll.UntilAsync(
