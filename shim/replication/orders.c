@@ -17,6 +17,7 @@
 #include "common/file_perm.h"
 #include "gate/slots.h"
 #include "postmaster/postmaster.h"
+#include "replication/syncrep.h"
 #include "storage/fd.h"
 #include "utils/memutils.h"
 
@@ -26,11 +27,11 @@
 /* A standby finds its new primary that soon. */
 #define RETRY_MS "500"
 
-/* Its place among the settings of a role. */
-#define ROLE_SETTING 4
-
 /* Forces the startup process to tell again what it goes by. */
 static uint32 role_writes = 0;
+
+/* The last role that this worker has written. */
+static PgraftOrder last_role;
 
 static void
 refuse(PgraftDatabase *seen, const char *what)
@@ -59,26 +60,37 @@ standby_names(const PgraftOrder *order)
 	return names.data;
 }
 
-static void
-set_role(const PgraftOrder *order, PgraftDatabase *seen)
+static char *
+role_text(const PgraftOrder *order)
 {
-	char	   *role = psprintf("%lld:%d:%d", (long long) order->epoch, order->upstream,
-								pgraft_node_id);
-	PgraftGate *gate = &pgraft_shared()->gate;
-	bool		is_in_force = pgraft_pack_role(role) == pg_atomic_read_u64(&gate->role) &&
-		gate->startup != NULL;
-	bool		has_changed = false;
+	return psprintf("%lld:%d:%d:%u", (long long) order->epoch, order->upstream, pgraft_node_id, role_writes);
+}
+
+static bool
+write_role(const PgraftOrder *order, bool *has_changed)
+{
 	PgraftSetting settings[] = {
 		{"primary_conninfo", order->conninfo},
 		{"primary_slot_name", psprintf(PGRAFT_SLOT_NAME, (unsigned int) pgraft_node_id)},
 		{"synchronous_standby_names", standby_names(order)},
 		{"wal_retrieve_retry_interval", RETRY_MS},
-		{"pgraft.role", NULL},	/* after those that the startup process reads */
+		{"pgraft.role", role_text(order)},	/* after those that the startup process reads */
 		{"wal_keep_size", psprintf("%dMB", max_wal_size_mb)},
 	};
 
 	/* Only where there is not more already; a rewind begins at the checkpoint before. */
 	int			count = lengthof(settings) - (wal_keep_size_mb > max_wal_size_mb ? 1 : 0);
+
+	return pgraft_alter_system(settings, count, has_changed);
+}
+
+static void
+set_role(const PgraftOrder *order, PgraftDatabase *seen)
+{
+	uint64		role = pgraft_pack_role(role_text(order));
+	PgraftGate *gate = &pgraft_shared()->gate;
+	bool		is_in_force = role == pg_atomic_read_u64(&gate->role) && gate->startup != NULL;
+	bool		has_changed = false;
 
 	if (!pgraft_set_quorum(order->needed, order->standbys, order->standby_count))
 	{
@@ -86,7 +98,7 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		strlcpy(seen->error, "there are more standbys than a server supports", sizeof(seen->error));
 		return;
 	}
-	pgraft_order_role(pgraft_pack_role(role));
+	pgraft_order_role(role);
 	pgraft_drop_slots(order);
 	if (order->upstream == pgraft_node_id)
 		pgraft_make_slots(order, pgraft_find_oldest_wal());
@@ -100,11 +112,33 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		pgraft_close_archive();
 	if (!is_in_force && GetRecoveryState() != RECOVERY_STATE_DONE)
 		role_writes++;
-	settings[ROLE_SETTING].value = psprintf("%s:%u", role, role_writes);
-	if (!pgraft_alter_system(settings, count, &has_changed))
+	last_role = *order;
+	if (!write_role(order, &has_changed))
 		refuse(seen, "cannot write postgresql.auto.conf");
 	else if (has_changed && kill(PostmasterPid, SIGHUP) != 0)
 		refuse(seen, "cannot reload the configuration");
+}
+
+/*
+ * After a reload: undoes what ALTER SYSTEM has done to a primary's role.  A standby gets its
+ * role again from the core, which sees that it has no WAL receiver.  A failure here does not
+ * end the permit, because the gate waits for the standbys whatever the settings say.
+ */
+void
+pgraft_restore_role(void)
+{
+	bool		has_changed = false;
+
+	if (!pgraft_manage_replication || last_role.upstream != pgraft_node_id ||
+		(strcmp(pgraft_role, role_text(&last_role)) == 0 &&
+		 strcmp(SyncRepStandbyNames, standby_names(&last_role)) == 0))
+		return;
+	if (!write_role(&last_role, &has_changed))
+		ereport(LOG, (errmsg("pgraft: could not put the primary's settings back into postgresql.auto.conf: %m")));
+	else if (has_changed && kill(PostmasterPid, SIGHUP) == 0)
+		ereport(LOG,
+				(errmsg("pgraft: [9] the primary's settings were changed, and are put back"),
+				 errhint("Use pgraft_configure_failover() instead of \"synchronous_standby_names\".")));
 }
 
 static void

@@ -32,6 +32,7 @@ extern void pgraft_end_sessions(void);
 /* ---- orders.c: what the core wants done with it ---- */
 
 extern void pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen);
+extern void pgraft_restore_role(void);
 extern bool pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen);
 
 /* ---- auto_conf.c ---- */

@@ -239,6 +239,7 @@ reload(void)
 	ConfigReloadPending = false;
 	pgraft_reload_settings();
 	caller = MemoryContextSwitchTo(scratch);
+	pgraft_restore_role();
 	fill_config(&config);
 	pgraft_block_signals(&old);
 	status = core.reload(&config);

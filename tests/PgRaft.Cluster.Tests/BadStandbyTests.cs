@@ -146,6 +146,24 @@ public sealed class BadStandbyTests : ServerTest
             pid => pid != 0 && pid != before));
     }
 
+    // Without its role a primary lets no standby rewind from it.
+    [Fact]
+    public async Task So_are_the_settings_of_a_primary()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
+
+        await primary.ExecuteAsync("ALTER SYSTEM RESET ALL");
+        await primary.ExecuteAsync("SELECT pg_reload_conf()");
+
+        await primary.WaitForLogAsync("\"pgraft.role\" removed from configuration file");
+        await cluster.FollowedAsync(primary);
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await standby.WaitForLogAsync("this server can follow the primary now");
+        Assert.Contains("[9] ", primary.Log(), StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("DROP TABLE report")]
     [InlineData("VACUUM (TRUNCATE off) report")]

@@ -93,6 +93,9 @@ public sealed class CommitGateTests : ServerTest
             var read = FailureAsync(primary.ExecuteAsync(Count));
 
             await admin.ExecuteAsync("ALTER SYSTEM SET synchronous_standby_names = ''");
+
+            // So that the worker cannot put the setting back.
+            Directory.CreateDirectory($"{primary.DataDirectory}/postgresql.auto.conf.tmp");
             await admin.ExecuteAsync("SELECT pg_reload_conf()");
             await AssertNoAnswerAsync(released.Commit);
             Assert.Equal("57P03", await read);
