@@ -66,7 +66,10 @@ count_script()
         [ "$status" -eq 0 ] || [ "$fail" -gt 0 ] || fail=1
         set_count "$tier" "${BASH_REMATCH[1]}" "$fail" "${BASH_REMATCH[3]}"
     fi
-    [ "$fail" -eq 0 ] || add_failure "$tier" "$tier ended with $status; see $RESULTS/$tier.txt"
+    [ "$fail" -gt 0 ] || return 0
+    add_failure "$tier" "$tier ended with $status; see $RESULTS/$tier.txt"
+    awk '/\[FAIL\]$/ { getline message; print $0 substr(message, 1, 300) } /^(FAIL|not ok)/' \
+        "$RESULTS/$tier.txt" >>"$RESULTS/$tier.failures"
 }
 
 count_of()
