@@ -108,9 +108,13 @@ public sealed class UncaughtExceptionTests
     private static unsafe void Await(PgraftStatus* status, WorkerState wanted)
     {
         var clock = Stopwatch.StartNew();
-        bool Reached() => Volatile.Read(ref status->State) == (int)wanted;
-        SpinWait.SpinUntil(Reached, Patience);
-        Assert.True(Reached(), $"State {status->State} after {clock.Elapsed}, not {wanted}.");
+
+        // The sequence is odd until the rest of that state is written.
+        bool isReached = SpinWait.SpinUntil(
+            () => Volatile.Read(ref status->State) == (int)wanted
+                && Volatile.Read(ref status->Sequence) % 2 == 0,
+            Patience);
+        Assert.True(isReached, $"State {status->State} after {clock.Elapsed}, not {wanted}.");
     }
 
     // For the life of the process, which is short.

@@ -102,7 +102,9 @@ public sealed class VersionTests
         stray.Versions = Now;
         await stray.StartAsync(TestCluster.Limit);
         await cluster.AgreeAsync();
-        Assert.NotEmpty(Lines(cluster, $"connection to node {id} at .* restored"));
+        await cluster.UntilAsync(
+            () => Lines(cluster, $"connection to node {id} at .* restored").Length > 0,
+            "the connection to be logged as restored");
 
         // A follower calls nobody; when it does, that is said as well.
         await using var channel = (await cluster.LeaderAsync()).CallAs(id);

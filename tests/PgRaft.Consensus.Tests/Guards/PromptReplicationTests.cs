@@ -41,12 +41,16 @@ public sealed class PromptReplicationTests
         {
             await fixture.Applier.WaitAppliedAsync(last, TestCluster.Limit);
             fixture.Loop.Post(new WritersAnswered(last));
+
+            // An entry that is committed before the others are there would not count as waiting.
+            fixture.Gate.Close();
             for (int i = 0; i < writers; i++)
             {
                 last = (await fixture.ProposeAsync(1, [0]))!.Index;
             }
 
             fixture.Loop.Post(new EntriesAppended());
+            fixture.Gate.Open();
         }
 
         Assert.True(fixture.Loop.WritersAreMany);
