@@ -141,7 +141,7 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
             + $"port={string.Join(',', servers.Select(s => s.Port))} user={TestRun.SuperUser} "
             + $"dbname=postgres target_session_attrs=read-write {Timeouts} {options}";
         var first = new TaskCompletionSource<long>();
-        var clients = new List<Task>();
+        var clients = new List<Task<string>>();
         using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(ClientMs));
         while (!first.Task.IsCompleted && clients.Count * ClientMs < 20_000)
         {
@@ -149,11 +149,14 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
             await pace.WaitForNextTickAsync();
         }
 
-        await Task.WhenAll(clients);
-        return first.Task.IsCompleted ? await first.Task : throw new TimeoutException("no insert");
+        string[] outputs = await Task.WhenAll(clients);
+        return first.Task.IsCompleted
+            ? await first.Task
+            : throw new TimeoutException($"no insert; {Psql} said last: {outputs[^1]}");
     }
 
-    private static async Task InsertAsync(string connection, TaskCompletionSource<long> first)
+    private static async Task<string> InsertAsync(
+        string connection, TaskCompletionSource<long> first)
     {
         var result = await Command.TryRunAsync(
             Psql, "-X", "-c", "INSERT INTO probe VALUES (1)", connection);
@@ -161,5 +164,7 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
         {
             first.TrySetResult(Stopwatch.GetTimestamp());
         }
+
+        return result.Output;
     }
 }
