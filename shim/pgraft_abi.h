@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			13u
+#define PGRAFT_ABI_VERSION			14u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -184,6 +184,7 @@ typedef struct PgraftConfig
 	const char *tls_cert_file;
 	const char *tls_key_file;
 	const char *tls_ca_file;
+	const char *tls_ca_key_file;
 	const PgraftFinding *findings;	/* so many as findings_count; taken over at a
 									 * reload, too */
 	uint64_t   *permit;			/* in shared memory; NULL in tests without */

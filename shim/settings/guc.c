@@ -36,6 +36,7 @@ bool		pgraft_tls_enabled = false;
 char	   *pgraft_tls_cert_file = "";
 char	   *pgraft_tls_key_file = "";
 char	   *pgraft_tls_ca_file = "";
+static char *tls_ca_key_file = "";
 
 bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
@@ -226,6 +227,8 @@ define_security(void)
 				  &pgraft_tls_key_file, PGC_SIGHUP, pgraft_check_private_file);
 	define_string("pgraft.tls_ca_file", "Certificates that sign the peers' certificates.",
 				  &pgraft_tls_ca_file, PGC_SIGHUP, pgraft_check_public_file);
+	define_string("pgraft.tls_ca_key_file", "Private key of the authority, with which this node renews its certificate.",
+				  &tls_ca_key_file, PGC_SIGHUP, pgraft_check_private_file);
 }
 
 static void
@@ -309,6 +312,7 @@ pgraft_fill_config(PgraftConfig *config)
 	config->tls_cert_file = pgraft_tls_cert_file;
 	config->tls_key_file = pgraft_tls_key_file;
 	config->tls_ca_file = pgraft_tls_ca_file;
+	config->tls_ca_key_file = tls_ca_key_file;
 	config->findings = pgraft_judge_settings(&config->findings_count);
 	config->database_dir = DataDir;
 	config->manage_replication = pgraft_manage_replication;

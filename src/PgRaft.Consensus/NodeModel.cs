@@ -333,4 +333,6 @@ public sealed record RuntimeOptions
 /// authority, if any.</param>
 /// <param name="KeyFile">Its private key, without a password.</param>
 /// <param name="AuthorityFile">Certificates that sign those of members.</param>
-public sealed record TlsFiles(string CertificateFile, string KeyFile, string AuthorityFile);
+/// <param name="AuthorityKeyFile">The key that renews this node's; empty = none.</param>
+public sealed record TlsFiles(
+    string CertificateFile, string KeyFile, string AuthorityFile, string AuthorityKeyFile = "");

@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 13;
+    public const uint Version = 14;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -93,6 +93,7 @@ internal unsafe struct PgraftConfig
     public byte* TlsCertFile;
     public byte* TlsKeyFile;
     public byte* TlsCaFile;
+    public byte* TlsCaKeyFile;
     public PgraftFinding* Findings;
     public ulong* Permit;
     public byte* DatabaseDir;

@@ -107,7 +107,7 @@ internal static unsafe class ConfigReader
         Tls = config->TlsEnabled != 0
             ? new TlsFiles(
                 CText.Read(config->TlsCertFile), CText.Read(config->TlsKeyFile),
-                CText.Read(config->TlsCaFile))
+                CText.Read(config->TlsCaFile), CText.Read(config->TlsCaKeyFile))
             : null,
     };
 }

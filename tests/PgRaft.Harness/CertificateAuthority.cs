@@ -56,6 +56,8 @@ internal sealed class CertificateAuthority : IDisposable
 
     public string Pem => _certificate.ExportCertificatePem() + "\n";
 
+    public string KeyPem => _key.ExportPkcs8PrivateKeyPem() + "\n";
+
     public (string Certificate, string Key) Issue(CertificateOptions options)
     {
         var (publicKey, key) = NewKey(options.KeyKind);

@@ -87,6 +87,7 @@ print_config(void)
 	FIELD(PgraftConfig, tls_cert_file);
 	FIELD(PgraftConfig, tls_key_file);
 	FIELD(PgraftConfig, tls_ca_file);
+	FIELD(PgraftConfig, tls_ca_key_file);
 	FIELD(PgraftConfig, findings);
 	FIELD(PgraftConfig, permit);
 	FIELD(PgraftConfig, database_dir);

@@ -1,4 +1,4 @@
-// The log says in time that a certificate ends, and not more than once a day.
+// A certificate is renewed in time, or the log says that it ends, not more than once a day.
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Tests.Storage;
 using PgRaft.Consensus.Transport.Security;
@@ -80,6 +80,56 @@ public sealed class CertificateWatchTests : IDisposable
         Assert.Equal(endsSoon, certificate.ExpiresSoon(now));
     }
 
+    [Fact]
+    public void With_the_key_of_the_authority_it_is_renewed_after_half_of_its_validity()
+    {
+        Issue(days: 303);
+        using var security = WatchWithKeyOf(_authority);
+        var first = security.Certificates[0].ValidUntil;
+        Assert.Empty(_log.Of(213));
+
+        _calendar.Pass(2);
+
+        Assert.True(SpinWait.SpinUntil(
+            () => security.Certificates[0].ValidUntil > first.AddDays(290), 30_000));
+        Assert.Null(security.Certificates[0].Trouble);
+        Assert.Single(_log.Of(213));
+    }
+
+    [Fact]
+    public void One_that_has_expired_while_the_member_was_down_is_renewed_at_its_start()
+    {
+        Issue(days: -10);
+
+        using var security = WatchWithKeyOf(_authority);
+
+        Assert.True(security.Certificates[0].ValidUntil > DateTimeOffset.UtcNow.AddDays(280));
+        Assert.Empty(_log.Of(209));
+        Assert.Empty(_log.Of(Expires));
+    }
+
+    [Fact]
+    public void The_key_of_another_authority_leaves_the_certificate_as_it_is()
+    {
+        Issue(days: 10);
+        string before = File.ReadAllText(_files.CertificateFile);
+        using var another = new CertificateAuthority("authority");
+
+        using var security = WatchWithKeyOf(another);
+
+        Assert.Single(_log.Of(214));
+        Assert.Equal(before, File.ReadAllText(_files.CertificateFile));
+    }
+
+    private PeerSecurity WatchWithKeyOf(CertificateAuthority authority)
+    {
+        var files = _files with { AuthorityKeyFile = _directory["ca.key"] };
+        File.WriteAllText(files.AuthorityKeyFile, authority.KeyPem);
+        var security = PeerSecurity.Load(null, files, new(1, "127.0.0.1", 7001));
+        security.Watch(_log, _calendar);
+        return security;
+    }
+
     private void Issue(int days, string address = "127.0.0.1")
     {
         var (certificate, key) = _authority.Issue(
@@ -88,7 +138,7 @@ public sealed class CertificateWatchTests : IDisposable
         File.WriteAllText(_files.KeyFile, key);
     }
 
-    // Its only timer is due once a day.
+    // Its timers are due once a day.
     private sealed class Calendar : TimeProvider
     {
         private DateTimeOffset _now = DateTimeOffset.UtcNow;
@@ -104,7 +154,7 @@ public sealed class CertificateWatchTests : IDisposable
             TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
         {
             Assert.Equal((TimeSpan.FromDays(1), TimeSpan.FromDays(1)), (dueTime, period));
-            _daily = () => callback(state);
+            _daily += () => callback(state);
             return TimeProvider.System.CreateTimer(
                 callback, state, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }

@@ -56,6 +56,10 @@ internal static class CertificateFiles
                 + "key.", ToPem);
     }
 
+    /// <summary>The authority's key, in PEM format.</summary>
+    public static string ReadAuthorityKey(TlsFiles files) =>
+        ReadText(files.AuthorityKeyFile, "pgraft.tls_ca_key_file");
+
     /// <summary>The key cannot be used with the certificate.</summary>
     /// <param name="files">Both are named.</param>
     /// <param name="place">Place of the certificate in its file that the key belongs to, from 1; 0

@@ -16,7 +16,10 @@ internal sealed partial class PeerSecurity : IDisposable
     private readonly ClusterSecret? _secret;
     private readonly MemberAddress _self;
     private readonly ConcurrentDictionary<int, CertificateView> _seen = new();
+    private readonly Lock _loading = new();
     private volatile TlsIdentity? _tls;
+    private TlsFiles? _files;
+    private CertificateRenewal? _renewal;
     private CertificateWatch? _watch;
 
     private PeerSecurity(ClusterSecret? secret, TlsIdentity? tls, MemberAddress self)
@@ -63,20 +66,30 @@ internal sealed partial class PeerSecurity : IDisposable
         return new PeerSecurity(
             secretFile is null ? null : ClusterSecret.Load(secretFile),
             tls is null ? null : TlsIdentity.Load(tls, self),
-            self);
+            self)
+        {
+            _files = tls,
+        };
     }
 
-    /// <summary>From now on the log warns before the certificate in use expires.</summary>
+    /// <summary>From now on the certificate in use is renewed before it expires, or the log warns.
+    /// </summary>
     public void Watch(ILogger logger, TimeProvider clock)
     {
         if (_tls is not null)
         {
+            _renewal = new CertificateRenewal(logger, clock, () => Renew(logger));
+            Renew(logger);
             _watch = new CertificateWatch(this, logger, clock);
         }
     }
 
-    /// <summary>Ends the warnings; connections continue.</summary>
-    public void Dispose() => _watch?.Dispose();
+    /// <summary>Ends renewals and warnings; connections continue.</summary>
+    public void Dispose()
+    {
+        _renewal?.Dispose();
+        _watch?.Dispose();
+    }
 
     /// <summary>Reads the certificates again, for connections to come.</summary>
     public void Reload(TlsFiles? files, ILogger logger)
@@ -87,15 +100,11 @@ internal sealed partial class PeerSecurity : IDisposable
             return;
         }
 
-        try
+        lock (_loading)
         {
-            _tls = TlsIdentity.Load(files, _self);
-            _watch?.CheckNew();
-        }
-        catch (Exception e)
-        {
-            // Whatever it is, the next reload must find this one ended.
-            LogNotReloaded(logger, e.Message, (e as PgraftException)?.Detail);
+            _files = files;
+            _renewal?.RenewIfDue(files);
+            Use(files, logger);
         }
     }
 
@@ -114,6 +123,31 @@ internal sealed partial class PeerSecurity : IDisposable
             stream,
             (tls, below) => tls.OverCalledAsync(below, token),
             (secret, over) => secret.ProveAsCalledAsync(over, ownId, token));
+
+    private void Renew(ILogger logger)
+    {
+        lock (_loading)
+        {
+            if (_renewal!.RenewIfDue(_files!))
+            {
+                Use(_files!, logger);
+            }
+        }
+    }
+
+    private void Use(TlsFiles files, ILogger logger)
+    {
+        try
+        {
+            _tls = TlsIdentity.Load(files, _self);
+            _watch?.CheckNew();
+        }
+        catch (Exception e)
+        {
+            // Whatever it is, the next reload must find this one ended.
+            LogNotReloaded(logger, e.Message, (e as PgraftException)?.Detail);
+        }
+    }
 
     private async ValueTask<Stream> SecureAsync(
         Stream stream, Func<TlsIdentity, Stream, Task<Stream>> greet,
