@@ -30,6 +30,7 @@ internal sealed class DatabaseMember(
     private readonly SemaphoreSlim _turn = new(1, 1);
     private readonly RepeatedError _error = new(logger);
     private readonly StatusLog _statusLog = new(logger);
+    private readonly ServerListFile _serverList = new(nodeOptions.DataDirectory, logger);
     private volatile MemberState _member = new(nodeOptions.Self.NodeId);
     private volatile DatabaseOptions _options = options;
     private volatile FailoverState? _seenState;
@@ -130,6 +131,7 @@ internal sealed class DatabaseMember(
         node.StatusChanged -= OnStatusChanged;
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _running.ConfigureAwait(false);
+        await _serverList.Written.ConfigureAwait(false);
         _stopping.Dispose();
         _alarm.Dispose();
         _turn.Dispose();
@@ -208,6 +210,7 @@ internal sealed class DatabaseMember(
 
             Volatile.Write(ref _answeredMs, database.NowMs);
             _statusLog.Write(answer.Status, ask.Report, database.NowMs);
+            _serverList.Update(answer.Members ?? [], database.NowMs);
             if (_seenState is { IsSteady: true } && !input.Server.IsEnding
                 && _checks.Begin(answer.Members ?? [], input.Server, database.NowMs))
             {
