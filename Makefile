@@ -52,7 +52,8 @@ installdirs installdirs-lib install-lib uninstall uninstall-lib: | check-rights
 .PHONY: check-rights install-core uninstall-core
 
 check-rights:
-	@for place in '$(DESTDIR)$(pkglibdir)' '$(DESTDIR)$(datadir)/extension'; do \
+	@for place in '$(DESTDIR)$(pkglibdir)' '$(DESTDIR)$(datadir)/extension' \
+	  $(if $(PGRAFT_PROGRAM_DIR),'$(DESTDIR)$(bindir)'); do \
 	  while [ ! -e "$$place" ]; do place=$$(dirname "$$place"); done; \
 	  [ -w "$$place" ] || { \
 	    echo "pgraft: $$(id -un) may not write to $$place; run it as a user who may (sudo make $(MAKECMDGOALS))" >&2; \
@@ -63,10 +64,16 @@ install-core: installdirs
 	$(INSTALL_SHLIB) $(PGRAFT_CORE)/pgraft_core.so '$(DESTDIR)$(pkglibdir)/'
 	$(MKDIR_P) $(LICENCES)
 	$(INSTALL_DATA) $(srcdir)/LICENSE $(PGRAFT_CORE)/THIRD-PARTY-NOTICES $(LICENCES)/
+ifdef PGRAFT_PROGRAM_DIR
+	$(MKDIR_P) '$(DESTDIR)$(bindir)'
+	$(INSTALL_SCRIPT) $(PGRAFT_PROGRAM_DIR)/pgraft '$(DESTDIR)$(bindir)/'
+	$(INSTALL_DATA) $(PGRAFT_PROGRAM_DIR)/THIRD-PARTY-NOTICES $(LICENCES)/PROGRAM-NOTICES
+endif
 
 uninstall: uninstall-core
 uninstall-core:
 	rm -f '$(DESTDIR)$(pkglibdir)/pgraft_core.so' $(LICENCES)/LICENSE $(LICENCES)/THIRD-PARTY-NOTICES
+	rm -f '$(DESTDIR)$(bindir)/pgraft' $(LICENCES)/PROGRAM-NOTICES
 	[ ! -d $(LICENCES) ] || rmdir $(LICENCES)
 
 else
@@ -106,9 +113,12 @@ export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.3"'
 endif
 RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)
 CORE := $(ARTIFACTS)/core/pgraft_core.so
-CORE_SOURCES = $(shell find $(TOP)/src $(TOP)/build \( -name bin -o -name obj \) -prune -o \
+sources_in = $(shell find $(1) $(TOP)/build \( -name bin -o -name obj \) -prune -o \
 	\( -name '*.cs' -o -name '*.csproj' -o -name '*.props' -o -name '*.targets' -o -name '*.html' -o -name notices.sh \) -print) \
 	$(wildcard $(TOP)/global.json $(TOP)/.editorconfig)
+CORE_SOURCES = $(filter-out $(TOP)/src/PgRaft.Cli/%,$(call sources_in,$(TOP)/src))
+PROGRAM := $(ARTIFACTS)/program/pgraft
+PROGRAM_DIR := $(if $(NEXT)$(WITHOUT_PROGRAM),,$(ARTIFACTS)/program)
 
 # build/setup.sh puts the .NET SDK there on machines that have none.
 SDK := $(TOP)/artifacts/dotnet/lib/dotnet
@@ -134,7 +144,7 @@ SHIM_DIR = $(ARTIFACTS)/shim/pg$(shell $(PG_CONFIG) --version 2>/dev/null | \
 	sed 's/[^0-9]*\([0-9]*\).*/\1/')-$(shell $(PG_CONFIG) 2>/dev/null | cksum | cut -d' ' -f1)
 SHIM_FOLDERS = $(patsubst $(TOP)/%,$(SHIM_DIR)/%,$(sort $(dir $(wildcard $(TOP)/shim/*/*.c))))
 SHIM_MAKE = $(MAKE) --no-print-directory -C $(SHIM_DIR) -f $(TOP)/Makefile PGRAFT_SHIM_BUILD=1 \
-	PGRAFT_CORE=$(ARTIFACTS)/core PG_CONFIG='$(PG_CONFIG)' with_llvm=no $(PLACES)
+	PGRAFT_CORE=$(ARTIFACTS)/core PGRAFT_PROGRAM_DIR=$(PROGRAM_DIR) PG_CONFIG='$(PG_CONFIG)' with_llvm=no $(PLACES)
 
 # sudo has a PATH of its own, in which another PostgreSQL may come first.
 ifeq ($(origin PG_CONFIG) $(words $(MAKECMDGOALS)) $(filter install uninstall,$(MAKECMDGOALS)),file 1 $(MAKECMDGOALS))
@@ -156,10 +166,10 @@ OWNER := $(TOP)/build/tree-owner.sh
 GIVE_BACK = ; status=$$?; $(OWNER) give-back; exit $$status
 
 .DEFAULT_GOAL := all
-.PHONY: all shim core install uninstall setup stage demo test test-all test-long chaos fault-runs mutations \
+.PHONY: all shim core program install uninstall setup stage demo test test-all test-long chaos fault-runs mutations \
 	pictures verify fix bench clean distclean give-back check-headers check-dotnet
 
-all: shim core ## build the shim and the core
+all: shim core $(if $(PROGRAM_DIR),program) ## build the shim, the core and, unless WITHOUT_PROGRAM=1, the program
 
 check-headers:
 	@test -f "$$($(PG_CONFIG) --includedir-server 2>/dev/null)/postgres.h" || { \
@@ -180,11 +190,15 @@ shim: check-headers ## build the C shim
 
 core: $(CORE) ## build the core library (NativeAOT)
 
+program: $(PROGRAM) ## build the program pgraft (NativeAOT)
+
 # Without a .NET SDK, root can install what somebody else has built.
 $(CORE): $(CORE_SOURCES)
+$(PROGRAM): $(call sources_in,$(TOP)/src/PgRaft.Cli $(TOP)/src/Directory.Build.props)
+$(CORE) $(PROGRAM):
 	@$(need_dotnet)
 	@$(OWNER) check
-	dotnet publish $(TOP)/src/PgRaft.Native -c Release -r $(RID) -o $(ARTIFACTS)/core --nologo \
+	dotnet publish $(TOP)/src/PgRaft.$(if $(filter $(CORE),$@),Native,Cli) -c Release -r $(RID) -o $(@D) --nologo \
 	  $(CORE_OPTIONS)
 	@test -f $@ && touch $@
 	@$(OWNER) give-back

@@ -115,3 +115,82 @@ CREATE OR REPLACE VIEW pgraft.settings_check AS
 		CASE WHEN e.extversion <> l.version THEN 'Run ALTER EXTENSION pgraft UPDATE in this database.' END
 	FROM pg_catalog.pg_extension e, @extschema@.pgraft_get_version() AS l(version)
 	WHERE e.extname = 'pgraft';
+
+-- Tokens for "pgraft join".  A token is a role that expires, so PostgreSQL's own login proves both
+-- sides.  It leads to all secrets of the cluster: "pgraft init" grants these functions to roles of
+-- its own, and pgraft_admin does not have them.
+
+CREATE FUNCTION pgraft.revoke_token(id text) RETURNS boolean
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	token regrole := to_regrole(quote_ident('pgraft_token_' || id));
+BEGIN
+	IF token IS NULL THEN
+		RAISE invalid_parameter_value USING MESSAGE = format('pgraft: there is no token %L', id),
+			HINT = '"pgraft token --list" shows them.';
+	END IF;
+	BEGIN
+		EXECUTE format('DROP ROLE %s', token);
+	EXCEPTION WHEN dependent_objects_still_exist THEN
+		EXECUTE format('ALTER ROLE %s NOLOGIN VALID UNTIL ''-infinity''', token);
+	END;
+	RETURN true;
+END
+$$;
+COMMENT ON FUNCTION pgraft.revoke_token(text) IS 'ends a token for "pgraft join"';
+
+CREATE FUNCTION pgraft.add_token(id text, verifier text, valid_for interval) RETURNS timestamptz
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET datestyle = iso AS $$
+BEGIN
+	IF (id ~ '^[a-z0-9]{1,32}$' AND starts_with(verifier, 'SCRAM-SHA-256$')) IS NOT TRUE THEN
+		RAISE invalid_parameter_value USING
+			MESSAGE = 'pgraft: a token needs an id of small letters and digits, and a SCRAM verifier',
+			HINT = '"pgraft token" makes both.';
+	END IF;
+	IF (valid_for BETWEEN interval '1 second' AND interval '30 days') IS NOT TRUE THEN
+		RAISE invalid_parameter_value USING MESSAGE = 'pgraft: a token is valid for 1 second to 30 days';
+	END IF;
+	PERFORM pgraft.revoke_token(substring(rolname FROM '^pgraft_token_(.*)'))
+	FROM pg_roles WHERE starts_with(rolname, 'pgraft_token_') AND rolvaliduntil < now();
+	EXECUTE format('CREATE ROLE %I LOGIN PASSWORD %L VALID UNTIL %L IN ROLE pgraft_join',
+		'pgraft_token_' || id, verifier, now() + valid_for);
+	RETURN now() + valid_for;
+END
+$$;
+COMMENT ON FUNCTION pgraft.add_token(text, text, interval) IS
+	'creates a token for "pgraft join", and removes those that have expired';
+
+CREATE FUNCTION pgraft.enroll() RETURNS json
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	secret_file text := current_setting('pgraft.cluster_secret_file');
+BEGIN
+	-- A session outlasts the password with which it began.
+	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user
+			AND starts_with(rolname, 'pgraft_token_') AND rolvaliduntil > clock_timestamp()) THEN
+		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session has no valid token',
+			HINT = 'Run "pgraft token" on a member.';
+	END IF;
+	RETURN json_build_object(
+		'cluster', current_setting('pgraft.cluster_id'),
+		'system_id', (SELECT system_identifier::text FROM pg_control_system()),
+		'major', current_setting('server_version_num')::integer / 10000,
+		'secret', pg_read_file(secret_file),
+		'passfile', pg_read_file(regexp_replace(secret_file, '[^/]*$', 'pgpass')),
+		'authority', pg_read_file(current_setting('pgraft.tls_ca_file')),
+		'authority_key', pg_read_file(nullif(current_setting('pgraft.tls_ca_key_file'), '')),
+		'hba', translate(encode(pg_read_binary_file(current_setting('hba_file')), 'base64'), E'\n', ''),
+		'settings', (SELECT json_object_agg(name, setting) FROM (
+			SELECT DISTINCT ON (name) name, setting FROM (
+				SELECT lower(name) AS name, setting, seqno FROM pg_file_settings WHERE name IS NOT NULL
+				UNION ALL
+				SELECT name, setting, NULL FROM pg_settings WHERE name IN ('max_connections',
+					'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions',
+					'max_locks_per_transaction', 'wal_level', 'listen_addresses', 'port')) every
+			ORDER BY name, seqno DESC NULLS FIRST) last));
+END
+$$;
+COMMENT ON FUNCTION pgraft.enroll() IS 'the secrets and settings that a new member needs, for a token';
+
+REVOKE ALL ON FUNCTION pgraft.add_token(text, text, interval), pgraft.revoke_token(text), pgraft.enroll()
+	FROM PUBLIC;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Puts together the licences of everything that is linked into pgraft_core.so.
+# Puts together the licences of everything that is linked into pgraft_core.so, or into the program.
 #
 #   build/notices.sh OUTPUT RESPONSE_FILE...
 #
@@ -67,6 +67,13 @@ SOFTWARE.
 TEXT
 }
 
+# It is pgraft's own, with other holders.
+postgresql_licence()
+{
+    printf 'The PostgreSQL License\n\n%s\n' "$1"
+    sed '1,/^Copyright/d; s/PGRAFT CONTRIBUTORS/COPYRIGHT HOLDERS/' "$TREE/LICENSE"
+}
+
 # name: keeps the text on standard input, once, with the names of all packages that have it.
 keep()
 {
@@ -82,7 +89,7 @@ keep_package()
 {
     local directory=$1 nuspec name file copyright has_licence=
     nuspec=$(compgen -G "$directory/*.nuspec" | head -n 1) ||
-        die "files in $directory are linked into the core and belong to no package, so that their licence is not known"
+        die "files in $directory are linked into pgraft and belong to no package, so that their licence is not known"
     name="$(metadata "$nuspec" id) $(metadata "$nuspec" version)"
     while read -r file; do
         case ${file,,} in
@@ -93,16 +100,18 @@ keep_package()
         \( -iname '*licen[sc]e*' -o -iname 'copying*' -o -iname '*notice*' \) | LC_ALL=C sort)
     [ -z "$has_licence" ] || return 0
     copyright=$(metadata "$nuspec" copyright)
-    [ "$(metadata "$nuspec" license)" = MIT ] && [ -n "$copyright" ] ||
-        die "$name is linked into the core and has no licence in $directory"
-    mit_licence "$copyright" | keep "$name"
+    case $(metadata "$nuspec" license),${copyright:+named} in
+        MIT,named) mit_licence "$copyright" | keep "$name" ;;
+        PostgreSQL,named) postgresql_licence "$copyright" | keep "$name" ;;
+        *) die "$name is linked into pgraft and has no licence in $directory" ;;
+    esac
 }
 
 print_notices()
 {
     local sum rule
     rule=$(printf '%072d' 0 | tr 0 =)
-    printf 'pgraft_core.so contains the packages named below, under the licences that follow their names.\n'
+    printf 'This part of pgraft contains the packages named below, under the licences that follow their names.\n'
     printf 'The licence of pgraft itself is in the file LICENSE.\n'
     while read -r sum; do
         printf '\n%s\n' "$rule"

@@ -5,7 +5,7 @@
 #	build/package-deb.sh
 #
 # Puts a source tree together there, with build/debian as its debian/ and the core
-# library as it was built, and has Debian's tools build it.  Those that are missing
+# library and the program as built, and has Debian's tools build it.  Those that are missing
 # are installed with apt.  DEBFULLNAME and DEBEMAIL say who makes the packages,
 # PG_SUPPORTED_VERSIONS="15 16" for which PostgreSQL, DEB_BUILD_OPTIONS=nocheck
 # leaves out the tests.  Prints the names of the packages on standard output.
@@ -64,7 +64,7 @@ put_tree_together()
     mkdir -p "$BUILD_TREE/artifacts"
     tar -C "$PGRAFT_ROOT" -c --exclude=./artifacts --exclude=./.git --exclude=bin --exclude=obj . |
         tar -C "$BUILD_TREE" -x
-    cp -R "$PGRAFT_ROOT/artifacts/core" "$BUILD_TREE/artifacts/"
+    cp -R "$PGRAFT_ROOT"/artifacts/{core,program} "$BUILD_TREE/artifacts/"
     cp -R "$PGRAFT_ROOT/build/debian" "$BUILD_TREE/debian"
     write_changelog >"$BUILD_TREE/debian/changelog"
     sed -i "s/@MAINTAINER@/$MAINTAINER/" "$BUILD_TREE/debian/control.in"

@@ -2,7 +2,7 @@
 
 .PHONY: deb rpm dist installcheck
 
-deb: core ## Debian packages below artifacts/deb, one for each installed PostgreSQL
+deb: core program ## Debian packages below artifacts/deb, one for each installed PostgreSQL
 	@$(TOP)/build/package-deb.sh$(GIVE_BACK)
 
 rpm: all ## an RPM below artifacts/rpm, for the major version of PG_CONFIG

@@ -7,8 +7,8 @@
 # others, all without the trait Category=slow.  `make test-all` runs the rest, and the other tiers.
 
 # In each lane, tiers run in this order.
-readonly EVERYDAY_TIERS=(regress abi unit engine server cluster)
-readonly SLOW_TIERS=(unit engine server cluster chaos upgrade versions packages build verify)
+readonly EVERYDAY_TIERS=(regress abi unit cli engine server cluster)
+readonly SLOW_TIERS=(unit engine server cluster cli chaos upgrade versions packages build verify)
 readonly LONG_TIERS=(unit engine cluster)
 
 # These have no timer that a busy processor could make late, and run in a lane of their own beside the

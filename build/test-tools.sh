@@ -28,7 +28,7 @@ needs_tools_of()
 # (build/test.sh); a browser for the status page.
 packages_missing()
 {
-    if needs_tools_of cluster chaos upgrade versions; then
+    if needs_tools_of cli cluster chaos upgrade versions; then
         command -v ip >/dev/null || printf 'iproute2\n'
         command -v iptables-restore >/dev/null || printf 'iptables\n'
         command -v nsenter >/dev/null || printf 'util-linux\n'

@@ -29,7 +29,7 @@ export RunAnalyzers=false
 readonly SLOW_TEST_SECONDS=300
 
 # How many classes of a tier two cores bear side by side.
-declare -rA AT_ONCE=([engine]=6 [cluster]=4 [chaos]=2 [upgrade]=2)
+declare -rA AT_ONCE=([engine]=6 [cluster]=4 [cli]=4 [chaos]=2 [upgrade]=2)
 
 # Files of tests go there if it has so much room.
 readonly MEMORY=/dev/shm MEMORY_KB=$((4 * 1024 * 1024))
@@ -86,7 +86,8 @@ stage_release()
 # Gets what a tier needs besides its own project.  Those with real servers share one private PostgreSQL.
 prepare_tier()
 {
-    is_among "$1" abi regress cluster chaos upgrade versions packages build || return 0
+    [ "$set_of_tests,$1" != everyday,cli ] || return 0
+    is_among "$1" abi regress cli cluster chaos upgrade versions packages build || return 0
     PGRAFT_BINDIR=$(once stage nice "$PGRAFT_ROOT/build/stage.sh") || return
     export PGRAFT_BINDIR
     case $1 in
@@ -321,6 +322,9 @@ main()
     parse_options "$@"
     choose_tests
     [ "$set_of_tests" = long ] || export PGRAFT_TIME_LIMITS=${PGRAFT_TIME_LIMITS:-off}
+
+    # Only tests on real servers need the compiled program, and none of those of every day.
+    [ "$set_of_tests" != everyday ] || export WITHOUT_PROGRAM=1
     forget_results "${tiers[@]}"
     choose_stage
     make_scratch

@@ -53,10 +53,10 @@ project_references()
     sed -n 's/.*<ProjectReference Include="[^"]*[\/\\]\(PgRaft\.[A-Za-z]*\)\.csproj".*/\1/p' "$1"
 }
 
-# References point one way: Native, Server, Consensus, Core.
+# References point one way: Native, Server, Consensus, Core.  The program has none: it speaks SQL.
 check_layering()
 {
-    local -A rank=([PgRaft.Core]=1 [PgRaft.Consensus]=2 [PgRaft.Server]=3 [PgRaft.Native]=4)
+    local -A rank=([PgRaft.Cli]=1 [PgRaft.Core]=1 [PgRaft.Consensus]=2 [PgRaft.Server]=3 [PgRaft.Native]=4)
     local file name reference bad=0
     while read -r file; do
         name=$(basename "$file" .csproj)
@@ -93,13 +93,15 @@ check_shim_layering()
 # or the line before: it is a timer, never a way to wait for something.
 check_banned()
 {
-    local cs c bad=0
+    local cs c hosted bad=0
     mapfile -t cs < <(sources '*.cs' -- src)
     mapfile -t c < <(sources '*.c' '*.h' -- shim)
-    no_match '\bThread\.(Sleep|SpinWait)|\bConsole\.|\bProcess\.(Start|GetCurrentProcess)|PosixSignalRegistration|ConsoleLifetime|NotImplementedException|Environment\.(Exit|FailFast)' "${cs[@]}" || bad=1
+    # These run inside PostgreSQL.
+    mapfile -t hosted < <(printf '%s\n' "${cs[@]}" | grep -v '^src/PgRaft\.Cli/')
+    no_match '\bThread\.(Sleep|SpinWait)|\bConsole\.|\bProcess\.(Start|GetCurrentProcess)|PosixSignalRegistration|ConsoleLifetime|NotImplementedException|Environment\.(Exit|FailFast)' "${hosted[@]}" || bad=1
     # OpenSSL is loaded by them, and where there is none the runtime ends the server's process.
     no_match 'System\.(Security\.Cryptography|Net\.Security)' \
-        $(printf '%s\n' "${cs[@]}" | grep -v '/Transport/Security/') || bad=1
+        $(printf '%s\n' "${hosted[@]}" | grep -v '/Transport/Security/') || bad=1
     no_match '\b(strcpy|strcat|sprintf|gets|system)[ \t]*\(' "${c[@]}" || bad=1
     # These wait where there is no latch, or the postmaster may be gone.
     no_match '\b(pg_usleep|usleep|sleep|nanosleep)[ \t]*\(' \
@@ -154,7 +156,7 @@ check_line_length()
 # A test's name is a sentence with underscores.
 check_test_names()
 {
-    sources '*.cs' -- tests/PgRaft.Consensus.Tests | xargs -r awk '/^ *\[(Fact|Theory)/ { is_test = 1 }
+    sources '*.cs' -- tests/PgRaft.{Cli,Consensus}.Tests | xargs -r awk '/^ *\[(Fact|Theory)/ { is_test = 1 }
         is_test && /^ *(public|internal) / {
             if (/(Task|void) [A-Za-z0-9]+\(/) { print FILENAME ":" FNR ": " $0; bad = 1 }
             is_test = 0 }

@@ -24,16 +24,18 @@ of them is the primary. They replace it when it fails, without losing an
 acknowledged commit, and take it back as a standby. They need no other system
 beside the database.
 
-pgraft works after it has been added to shared_preload_libraries and the server
-was restarted. It manages replication only with pgraft.manage_replication on.
+Installing it changes no server. "pgraft init" on the first host and
+"pgraft join" on the others set up a cluster. The program is in %{home}/bin.
 
 %install
 cd '%{pgraft_files}'
 install -D -m 755 -t '%{buildroot}%{home}/lib' lib/*.so
+install -D -m 755 -t '%{buildroot}%{home}/bin' pgraft
 install -D -m 644 -t '%{buildroot}%{home}/share/extension' extension/*
 install -D -m 644 -t '%{buildroot}/usr/share/licenses/%{name}' licenses/*
 
 %files
+%{home}/bin/pgraft
 %{home}/lib/*.so
 %{home}/share/extension/*
 %license /usr/share/licenses/%{name}

@@ -7,10 +7,10 @@ make_built_tree()
 {
     local file
     copy_tree tree
-    mkdir -p tree/artifacts/core bin
+    mkdir -p tree/artifacts/{core,program} bin
     [ ! -d "$PGRAFT_ROOT/artifacts/shim" ] || cp -a "$PGRAFT_ROOT/artifacts/shim" tree/artifacts/
-    for file in pgraft_core.so THIRD-PARTY-NOTICES; do
-        echo "stand-in for $file" >"tree/artifacts/core/$file"
+    for file in core/pgraft_core.so program/pgraft {core,program}/THIRD-PARTY-NOTICES; do
+        echo "stand-in for $file" >"tree/artifacts/$file"
     done
     ln -s /usr/bin/* /bin/* /usr/sbin/* bin/ 2>/dev/null || :
     rm -f bin/dotnet
@@ -24,6 +24,7 @@ require_files()
     local wanted found pkglibdir docdir sharedir
     pkglibdir=$("$PG_CONFIG" --pkglibdir) docdir=$("$PG_CONFIG" --docdir) sharedir=$("$PG_CONFIG" --sharedir)
     wanted=$(printf '%s\n' "$pkglibdir"/pgraft{,_core}.so "$docdir"/extension/pgraft/{LICENSE,THIRD-PARTY-NOTICES} \
+        "$("$PG_CONFIG" --bindir)/pgraft" "$docdir/extension/pgraft/PROGRAM-NOTICES" \
         "$sharedir/extension/pgraft.control" "$sharedir/extension/"pgraft--{1.0,}*.sql | grep -v '\*' | sort -u)
     found=$(cd "$1" && find . -type f | cut -c2- | sort)
     for file in "$PGRAFT_ROOT"/pgraft--*.sql; do

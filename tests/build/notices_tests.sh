@@ -36,7 +36,7 @@ test_a_linked_package_without_a_licence_ends_the_build()
 {
     make_package Alpha MIT
     make_package Beta Apache-2.0
-    refuse 'Beta 1.0 is linked into the core and has no licence' "$PGRAFT_ROOT/build/notices.sh" notices linked.rsp
+    refuse 'Beta 1.0 is linked into pgraft and has no licence' "$PGRAFT_ROOT/build/notices.sh" notices linked.rsp
     [ ! -e notices ] || fail "there are notices"
     printf '%s\n' "$PWD/elsewhere/libx.a" >linked.rsp
     refuse 'belong to no package' "$PGRAFT_ROOT/build/notices.sh" notices linked.rsp

@@ -18,7 +18,7 @@
 
 readonly HERE=$PGRAFT_ROOT/tests/packages
 readonly CACHE=${PGRAFT_PACKAGES_CACHE:-$PGRAFT_ROOT/artifacts/packages}
-readonly CORE_SOURCES=(src 'build/*.props' build/notices.sh global.json .editorconfig)
+readonly CORE_SOURCES=(src 'build/*.props' 'build/*.targets' build/notices.sh global.json .editorconfig)
 unset MAKEFLAGS MAKELEVEL MFLAGS DESTDIR
 
 # The process group of the test that runs.
@@ -80,9 +80,9 @@ share_core()
 {
     [ -z "${BUILD_CORE:-}" ] || return 0
     [ -z "$(git -C "$PGRAFT_ROOT" status --porcelain -- "${CORE_SOURCES[@]}")" ] || return 0
-    make -s -C "$PGRAFT_ROOT" core
+    make -s -C "$PGRAFT_ROOT" core program
     mkdir -p "$1/artifacts"
-    cp -R "$PGRAFT_ROOT/artifacts/core" "$1/artifacts/"
+    cp -R "$PGRAFT_ROOT"/artifacts/{core,program} "$1/artifacts/"
 }
 
 # tree, directory
@@ -112,6 +112,7 @@ test_rpm()
     make -s -C "$PGRAFT_ROOT" install DESTDIR="$PWD/files"
     while read -r file; do
         case $file in
+            */bin/pgraft) cmp "$file" "$home/bin/pgraft" ;;
             *.so) cmp "$file" "$home/lib/${file##*/}" ;;
             *.sql | *.control) cmp "$file" "$home/share/extension/${file##*/}" ;;
             *) cmp "$file" "$root/usr/share/licenses/pgraft_$MAJOR/${file##*/}" ;;

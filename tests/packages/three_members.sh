@@ -2,8 +2,8 @@
 # Does the main job with three members, in a clean Debian, where pages of the manual
 # and perhaps a package lie beside this script: installs, configures and founds
 # by the pages' commands, writes through one member and reads through another,
-# kills the leader, goes on.  With a package also: replaces and purges it under
-# running servers.
+# kills the leader, goes on.  With a package also: sets up a managed database with
+# the program, and replaces and purges the package under running servers.
 #
 #	three_members.sh MAJOR
 #
@@ -56,8 +56,8 @@ equal()
 require_licences()
 {
     local text
-    for text in 'the pgraft contributors' DotNext Microsoft.NETCore.App; do
-        grep -rqs --include=copyright --include=LICENSE --include=THIRD-PARTY-NOTICES "$text" \
+    for text in 'the pgraft contributors' DotNext Npgsql Microsoft.NETCore.App; do
+        grep -rqs --include=copyright --include=LICENSE --include='*-NOTICES' "$text" \
             "/usr/share/doc/postgresql-$MAJOR-pgraft" "/usr/share/doc/postgresql-doc-$MAJOR" ||
             fail "no licence of $text"
     done
@@ -120,9 +120,42 @@ replace_and_purge()
     equal "workers" "$(workers)" "$before"
 }
 
+# Debian's layout: the configuration is not in the copy, and each server has a database already.
+# The first is the host's only one, and needs no -D.
+set_up_with_the_program()
+{
+    local n join etc=/etc/postgresql/$MAJOR
+    pg_createcluster -p 5444 -o max_connections=123 "$MAJOR" p4
+    echo 'host app app 10.1.0.0/16 scram-sha-256' >>"$etc/p4/pg_hba.conf"
+    pg_ctlcluster "$MAJOR" p4 start
+    sql 4 'CREATE TABLE t AS SELECT 7 AS i'
+    join=$(pgraft init --address 127.0.0.1)
+    sql 4 "SELECT pgraft_configure_failover(failover_after => '10 s')"
+    pg_createcluster -p 5445 --start "$MAJOR" p5
+    pg_createcluster -p 5446 -o archive_command=elsewhere -o archive_mode=on "$MAJOR" p6
+    $join -D "/var/lib/postgresql/$MAJOR/p5"
+    $join -D "$etc/p6"
+    ! pgraft status || fail "one of several servers was guessed"
+    ! compgen -G "/var/lib/postgresql/$MAJOR/*.old.*" || fail "unused data is left"
+    equal "settings" "$(sql 6 "SELECT i, current_setting('max_connections') FROM t")" '7|123'
+    equal "the replaced database's archive" "$(sql 6 'SHOW archive_mode')" off
+    equal "mode" "$(stat -c %a "$etc/p6/pgraft.conf")" 640
+    equal "servers that any user sees" "$(runuser -u nobody -- pg_lsclusters -h | wc -l)" 3
+    equal "rules" "$(sql 5 "SELECT count(*) FROM pg_hba_file_rules WHERE 'app' = ANY (user_name)")" 1
+    pgraft reinit -D "$etc/p6"
+    await "a healthy database" pgraft check -D "$etc/p6"
+    pgraft switchover --to 3 -D "$etc/p5"
+    sql 6 'INSERT INTO t VALUES (8)'
+    await "a healthy database again" pgraft status -D "$etc/p4"
+    for n in 4 5 6; do
+        pg_ctlcluster -m immediate "$MAJOR" "p$n" stop
+    done
+}
+
 ! command -v dotnet || fail "this Debian has .NET"
 if compgen -G '*.deb'; then
     commands install | sed 's/^apt /apt-get -y /' | bash -e
+    set_up_with_the_program
 fi
 require_licences
 do_the_main_job

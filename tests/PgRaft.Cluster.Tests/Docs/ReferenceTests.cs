@@ -35,7 +35,8 @@ public sealed class ReferenceTests : ServerTest
                 pg_get_function_result(p.oid)),
             CASE WHEN has_function_privilege('public', p.oid, 'EXECUTE') THEN 'everybody'
                  WHEN has_function_privilege('pgraft_monitor', p.oid, 'EXECUTE') THEN 'monitor'
-                 WHEN has_function_privilege('pgraft_admin', p.oid, 'EXECUTE') THEN 'admin' END
+                 WHEN has_function_privilege('pgraft_admin', p.oid, 'EXECUTE') THEN 'admin'
+                 ELSE 'program' END
         FROM pg_depend d JOIN pg_extension e ON d.refobjid = e.oid AND d.deptype = 'e'
             JOIN pg_proc p ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid
         WHERE e.extname = 'pgraft'

@@ -61,11 +61,11 @@ SELECT regexp_replace(test.report(format('SELECT pgraft_node(%L)', node)), ':[0-
 FROM unnest(ARRAY['127.0.0.1', '4']) AS node;
 SELECT pgraft_node(address || ':' || port) FROM pgraft.nodes ORDER BY node_id;
 
--- All functions are among them.
+-- All functions of the library are among them.
 SELECT p.proname AS missing
 FROM pg_depend d JOIN pg_extension e ON d.refobjid = e.oid AND d.deptype = 'e'
 	JOIN pg_proc p ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid
-WHERE e.extname = 'pgraft'
+WHERE e.extname = 'pgraft' AND p.probin IS NOT NULL
 	AND NOT EXISTS (SELECT FROM test.calls WHERE position(p.proname || '(' IN call) > 0)
 ORDER BY 1;
 

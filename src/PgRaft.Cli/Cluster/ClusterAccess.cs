@@ -1,0 +1,149 @@
+// Finds a member to talk to: the local server if it hears a leader, else the first other that does.
+// Threading: one caller; other members are asked at the same time. Failure: CommandException with
+// the reason of each server.
+using System.Text.Json.Nodes;
+using Npgsql;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Cluster;
+
+/// <summary>What one server has said.</summary>
+/// <param name="Session">Null = it has not answered.</param>
+/// <param name="Database">Its row of pgraft.database, with cluster, seen_by and quorum.</param>
+/// <param name="Problem">Why it has not answered.</param>
+internal sealed record Answer(Session? Session, JsonObject? Database, string? Problem)
+{
+    public bool IsInformed => Database is not null && (string?)Database["state"] != "unknown";
+}
+
+internal sealed class ClusterAccess(LocalServer server, Output output)
+{
+    private const string DatabaseQuery = """
+        SELECT current_setting('pgraft.cluster_id') AS cluster, d.*,
+            current_setting('pgraft.node_id')::integer AS seen_by, h.quorum
+        FROM pgraft.database d, pgraft.health h
+        """;
+
+    /// <summary>For a host that is no member yet: whom to ask instead of its own server.</summary>
+    public Endpoint[]? Contacts { get; init; }
+
+    /// <summary>Null where the cluster was set up by hand.</summary>
+    public ReplicationLogin? Login { get; init; } =
+        ReplicationLogin.Parse(Files.Read(server.PasswordFile));
+
+    /// <summary>The file "servers" that the worker keeps (ServerListFile.cs).</summary>
+    public static Dictionary<int, Endpoint> ParseServerList(string text)
+    {
+        var servers = new Dictionary<int, Endpoint>();
+        foreach (string[] words in text.Split('\n').Select(line => line.Split(' ', 2)))
+        {
+            if (int.TryParse(words[0], out int id) && Endpoint.OfMember(words[^1]) is { } address)
+            {
+                servers[id] = address;
+            }
+        }
+
+        return servers;
+    }
+
+    /// <summary>The best answer comes first, and only its session is open.</summary>
+    public List<Answer> Ask()
+    {
+        List<Answer> answers = Contacts is null ? [Ask("this server", OpenLocal)] : [];
+        List<Task<Answer>> pending = answers is [{ IsInformed: true }] || Login is null ? [] :
+        [
+            .. (Contacts ?? [.. SavedServers().Values]).Select(member => Task.Factory.StartNew(
+                () => Ask($"{member}", () => Login.Open(member, Session.Brief)),
+                TaskCreationOptions.LongRunning)),
+        ];
+        while (pending.Count > 0 && !answers.Any(a => a.IsInformed))
+        {
+            int done = Task.WaitAny([.. pending]);
+            answers.Add(pending[done].Result);
+            pending.RemoveAt(done);
+        }
+
+        pending.ForEach(late => late.ContinueWith(task => task.Result.Session?.Dispose()));
+        answers = [.. answers.OrderBy(a => !a.IsInformed).ThenBy(a => a.Session is null)];
+        answers[1..].ForEach(other => other.Session?.Dispose());
+        return answers;
+    }
+
+    public Session Open()
+    {
+        var answers = Ask();
+        var session = answers[0].Session ?? throw new CommandException(
+            ExitCode.Unavailable, "no member of a cluster answers",
+            detail: string.Join('\n', answers.Select(a => a.Problem)));
+        session.Seconds = Session.Patient;
+        return session;
+    }
+
+    /// <summary>For a call that changes the cluster.</summary>
+    public Session OpenForOrder()
+    {
+        var session = Open();
+        session.Execute("SET pgraft.request_timeout = '30s'");
+        session.ShowWarnings(output);
+        return session;
+    }
+
+    public Session OpenPrimary()
+    {
+        var login = Login ?? throw new CommandException(
+            ExitCode.Refused, "this server was not set up by \"pgraft init\" or \"pgraft join\"",
+            "For a cluster that was set up by hand, see operations.md.");
+        using var any = Open();
+        var primary = Members(any).FirstOrDefault(m => (string?)m!["role"] == "primary");
+        return login.Open(
+            Endpoint.OfMember((string?)primary?["address"]) ?? throw new CommandException(
+                ExitCode.Unavailable, "the cluster has no primary", "See \"pgraft status\"."),
+            Session.Patient);
+    }
+
+    /// <summary>The rows of pgraft.cluster. A silent server has the address that it had last.
+    /// </summary>
+    public JsonArray Members(Session session)
+    {
+        var saved = SavedServers();
+        var members = session.Rows("""
+            SELECT node_id, zone, address, role, sync, timeline, lag_bytes,
+                extract(epoch FROM lag)::float8 AS lag_seconds, note
+            FROM pgraft.cluster ORDER BY node_id
+            """);
+        foreach (var member in members)
+        {
+            if (saved.TryGetValue((int)member!["node_id"]!, out var last))
+            {
+                member["address"] ??= $"{last.Host}:{last.Port}";
+            }
+        }
+
+        return members;
+    }
+
+    private static Answer Ask(string name, Func<Session> open)
+    {
+        Session? session = null;
+        try
+        {
+            session = open();
+            return new(session, session.Row(DatabaseQuery), null);
+        }
+        catch (CommandException e)
+        {
+            session?.Dispose();
+            string problem = e.SqlState == PostgresErrorCodes.UndefinedTable
+                ? "the database postgres lacks the extension pgraft, or its version is before 1.2; "
+                    + "\"pgraft init\" begins a new cluster"
+                : e.Message.Replace($"{name}: ", "") + (e.Detail is null ? "" : $": {e.Detail}");
+            return new(null, null, $"{name}: {problem}");
+        }
+    }
+
+    private Dictionary<int, Endpoint> SavedServers() =>
+        ParseServerList(Files.Read($"{server.RaftDirectory}/servers"));
+
+    private Session OpenLocal() => Session.OpenLocal(server, Session.Brief);
+}

@@ -1,0 +1,72 @@
+// pgraft switchover, failover, pause, resume and remove. Each is one SQL function, which decides
+// whether it is safe, and returns when it has happened. None is ever sent twice.
+// Threading: one thread. Failure: CommandException with the server's words.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Cluster;
+
+internal sealed class Orders(ClusterAccess cluster, Output output)
+{
+    public ExitCode Switchover(string? target)
+    {
+        using var session = cluster.OpenForOrder();
+        return ChangePrimary(
+            session, "pgraft_switchover($1::integer)",
+            target is null ? null : NodeIdOf(session, target));
+    }
+
+    public ExitCode Failover(bool acceptsLoss, bool isConfirmed)
+    {
+        output.Confirm("Acknowledged commits may be lost. Go on?", isConfirmed || !acceptsLoss);
+        using var session = cluster.OpenForOrder();
+        return ChangePrimary(session, "pgraft_failover($1::boolean)", acceptsLoss);
+    }
+
+    public ExitCode Pause(TimeSpan time)
+    {
+        var until = SetMaintenance(Duration.ToSql(time));
+        return Done(
+            "paused_until", until, $"Automatic failover is paused until {TextTable.Time(until)}.");
+    }
+
+    public ExitCode Resume() =>
+        Done("paused_until", SetMaintenance(null), "Automatic failover is on.");
+
+    public ExitCode Remove(string node, bool isConfirmed)
+    {
+        using var session = cluster.OpenForOrder();
+        int id = NodeIdOf(session, node);
+        output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
+        session.Value($"{session.Schema}.pgraft_remove_node($1::integer)", id);
+        return Done(
+            "removed", id,
+            $"Node {id} is removed. Stop its server, and take it out of connection strings.");
+    }
+
+    // "node 2" is how messages name it; "node2" may be a host.
+    private static int NodeIdOf(Session session, string name) => (int)session.Value(
+        $"{session.Schema}.pgraft_node($1)",
+        name.Replace("node ", "", StringComparison.OrdinalIgnoreCase).Trim())!;
+
+    // In one statement: on the old primary the session ends after the answer.
+    private ExitCode ChangePrimary(Session session, string call, object? argument)
+    {
+        var primary = session.Value(
+            $"CASE WHEN {session.Schema}.{call} THEN (SELECT primary_id FROM pgraft.failover) END",
+            argument);
+        return Done("primary_id", primary, $"Node {primary} is the primary.");
+    }
+
+    private JsonNode? SetMaintenance(string? interval)
+    {
+        using var session = cluster.OpenForOrder();
+        return session.Value($"{session.Schema}.pgraft_maintenance($1::interval)", interval);
+    }
+
+    private ExitCode Done(string name, JsonNode? value, string text)
+    {
+        output.Result(new JsonObject { [name] = value }, text);
+        return ExitCode.Done;
+    }
+}

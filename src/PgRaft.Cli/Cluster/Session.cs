@@ -1,0 +1,154 @@
+// One connection to the database "postgres". Arguments go as text, and rows come back as JSON.
+//
+// Over the network the server has to prove that it knows the password, bound to this very TLS
+// connection (SCRAM with channel binding). So its certificate need not be known. Sessions are
+// read-only unless they say otherwise: a primary without a majority admits no others.
+// Threading: one thread at a time. Failure: CommandException.
+using System.Security.Cryptography.X509Certificates;
+using System.Text.Json.Nodes;
+using Npgsql;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Cluster;
+
+internal sealed class Session : IDisposable
+{
+    /// <summary>Seconds for a connection or an answer, where a hanging server is passed over.
+    /// </summary>
+    public const int Brief = 3;
+
+    /// <summary>The same where the work depends on that server.</summary>
+    public const int Patient = 90;
+
+    private const int MostConnectSeconds = 10;
+
+    // The owner of a database can give its sessions other values.
+    private const string OwnSettings = "-c search_path=pg_catalog,pg_temp -c role=none "
+        + "-c statement_timeout=0 -c idle_session_timeout=0 -c default_transaction_read_only=on "
+        + "-c idle_in_transaction_session_timeout=0 "
+        + @"-c default_transaction_isolation=read\ committed";
+
+    private readonly NpgsqlDataSource _source;
+    private readonly NpgsqlConnection _connection;
+
+    private Session(Endpoint server, int seconds, NpgsqlConnectionStringBuilder settings)
+    {
+        (Server, Seconds) = (server, seconds);
+        (settings.Host, settings.Port, settings.Database) = (server.Host, server.Port, "postgres");
+        (settings.Timeout, settings.CancellationTimeout) =
+            (Math.Min(seconds, MostConnectSeconds), -1);
+        (settings.ApplicationName, settings.Options) = ("pgraft", OwnSettings);
+        (settings.Pooling, settings.IncludeErrorDetail) = (false, true);
+        settings.GssEncryptionMode = GssEncryptionMode.Disable;
+        _source = new NpgsqlSlimDataSourceBuilder(settings.ConnectionString)
+            .EnableTransportSecurity()
+            .UseSslClientAuthenticationOptionsCallback(tls => tls.CertificateChainPolicy = new()
+            {
+                // Nothing is fetched for a certificate that does not count.
+                TrustMode = X509ChainTrustMode.CustomRootTrust,
+                RevocationMode = X509RevocationMode.NoCheck,
+                DisableCertificateDownloads = true,
+            })
+            .ConfigureTypeLoading(types => types.EnableTypeLoading(false)).Build();
+        try
+        {
+            _connection = _source.OpenConnection();
+        }
+        catch (Exception e)
+        {
+            _source.Dispose();
+            throw e is PostgresException ? CommandException.From(e) : new CommandException(
+                ExitCode.Unavailable, $"{server}: {e.GetBaseException().Message}");
+        }
+    }
+
+    public Endpoint Server { get; }
+
+    /// <summary>How long an answer may take.</summary>
+    public int Seconds { get; set; }
+
+    /// <summary>The quoted schema of the extension's functions.</summary>
+    public string Schema => field ??= (string)Value(
+        "(SELECT extnamespace::regnamespace FROM pg_extension WHERE extname = 'pgraft')")!;
+
+    /// <summary>As psql would: by the user's name, with PGUSER, PGPASSWORD and ~/.pgpass.</summary>
+    public static Session OpenLocal(LocalServer server, int seconds)
+    {
+        var socket = server is { Postmaster: not null, Socket: { } found }
+            ? found
+            : throw new CommandException(ExitCode.Unavailable, $"no server runs in {server.Data}");
+
+        Session As(string user) => new(socket, seconds, new() { Username = user });
+
+        string name = Environment.GetEnvironmentVariable("PGUSER") ?? Environment.UserName;
+        try
+        {
+            return As(name);
+        }
+        catch (CommandException e) when (name != "postgres"
+            && e.SqlState == PostgresErrorCodes.InvalidAuthorizationSpecification)
+        {
+            return As("postgres");
+        }
+    }
+
+    public static Session Open(Endpoint server, string user, string password, int seconds) => new(
+        server, seconds, new()
+        {
+            Username = user,
+            Password = password,
+            SslMode = SslMode.Require,
+            ChannelBinding = ChannelBinding.Require,
+            RequireAuth = "ScramSHA256",
+        });
+
+    public void ShowWarnings(Output output) => _connection.Notice += (_, notice) => output.Step(
+        notice.Notice.InvariantSeverity == "WARNING" ? "Warning" : "Notice",
+        notice.Notice.MessageText.Replace("pgraft: ", ""));
+
+    public void AllowWrites() => Execute("SET default_transaction_read_only = off");
+
+    public JsonNode? Value(string expression, params object?[] arguments) =>
+        Execute($"SELECT to_json({expression})::text", arguments) is { } json
+            ? JsonNode.Parse(json)
+            : null;
+
+    public bool IsTrue(string condition, params object?[] arguments) =>
+        (bool?)Value(condition, arguments) == true;
+
+    public JsonArray Rows(string query, params object?[] arguments) =>
+        Value($"(SELECT json_agg(r) FROM ({query}) r)", arguments)?.AsArray() ?? [];
+
+    public JsonObject Row(string query, params object?[] arguments) =>
+        Value($"(SELECT r FROM ({query}) r)", arguments)!.AsObject();
+
+    public string? Execute(string sql, params object?[] arguments)
+    {
+        try
+        {
+            using var command = new NpgsqlCommand(sql, _connection) { CommandTimeout = Seconds };
+            foreach (object? argument in arguments)
+            {
+                command.Parameters.Add(
+                    new NpgsqlParameter<string?> { TypedValue = argument?.ToString() });
+            }
+
+            return command.ExecuteScalar() as string;
+        }
+        catch (NpgsqlException e)
+        {
+            throw CommandException.From(e);
+        }
+        catch (InvalidOperationException)
+        {
+            throw new CommandException(ExitCode.Failed, $"the connection to {Server} was lost");
+        }
+    }
+
+    public void Dispose()
+    {
+        _connection.Dispose();
+        _source.Dispose();
+    }
+}

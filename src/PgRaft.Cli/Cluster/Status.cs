@@ -1,0 +1,103 @@
+// pgraft status: the database as a member that hears the leader sees it. Without one the state is
+// unknown, and what a member says of itself is shown as that.
+// Threading: one thread. Failure: none; the exit code tells the state.
+using System.Text.Json.Nodes;
+
+namespace PgRaft.Cli.Cluster;
+
+internal sealed class Status(ClusterAccess cluster, Output output)
+{
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
+
+    public ExitCode Run(bool isWatching)
+    {
+        while (isWatching)
+        {
+            var next = Read();
+            output.ClearScreen();
+            output.Result(next, $"{DateTime.UtcNow:HH:mm:ss} UTC\n{TextOf(next)}\n");
+            Wait.Pause(WatchInterval);
+        }
+
+        var status = Read();
+        output.Result(status, TextOf(status));
+        return CodeOf(status);
+    }
+
+    public static ExitCode CodeOf(JsonObject database) =>
+        (bool?)database["takes_writes"] != true ? ExitCode.Unavailable
+        : (string?)database["state"] != "healthy"
+            || database["problems"] is JsonArray { Count: > 0 }
+            ? ExitCode.Degraded
+        : ExitCode.Done;
+
+    private JsonObject Read()
+    {
+        var answers = cluster.Ask();
+        var problems = answers.Select(a => a.Problem).OfType<string>().ToList();
+        var status = answers[0].Database ?? new JsonObject
+        {
+            ["state"] = "unknown",
+            ["takes_writes"] = null,
+            ["reason"] = "no member answers",
+        };
+        status["members"] = new JsonArray();
+        using var session = answers[0].Session;
+        try
+        {
+            if (session is not null)
+            {
+                // The view would wait for an election.
+                session.Execute(
+                    $"SET pgraft.request_timeout = {(answers[0].IsInformed ? 1000 : 100)}");
+                status["rules"] = session.Row("""
+                    SELECT mode, standbys_in_force,
+                        extract(epoch FROM failover_after)::float8 AS failover_after_seconds
+                    FROM pgraft.failover
+                    """);
+                status["members"] = cluster.Members(session);
+            }
+        }
+        catch (CommandException e)
+        {
+            problems.Add($"node {status["seen_by"]}: {e.Message}");
+        }
+
+        status["problems"] = new JsonArray([.. problems.Select(p => JsonValue.Create(p))]);
+        return status;
+    }
+
+    private static string TextOf(JsonObject status)
+    {
+        List<string> lines =
+            [$"{status["cluster"] ?? "pgraft"}: {status["state"]}: {status["reason"]}"];
+        if (status["survives"] is { } survives && status["rules"] is { } rules)
+        {
+            lines.Add($"Mode {rules["mode"]}; standbys that a commit waits for: "
+                + $"{rules["standbys_in_force"]}. Survives now: {survives}.");
+        }
+
+        if (status["members"] is JsonArray { Count: > 0 } members)
+        {
+            lines.Add((string?)status["state"] == "unknown"
+                ? $"\nAs far as node {status["seen_by"]} knows:"
+                : "");
+            lines.Add(TextTable.Of(
+                members, ("NODE", m => m["node_id"]), ("ZONE", m => m["zone"]),
+                ("ADDRESS", m => m["address"]), ("ROLE", m => m["role"]),
+                ("COMMITS", m => m["sync"]), ("LAG", LagOf), ("NOTE", m => m["note"])));
+        }
+
+        if (status["problems"] is JsonArray { Count: > 0 } problems)
+        {
+            lines.AddRange(["", .. problems.Select(problem => $"No answer from {problem}")]);
+        }
+
+        return string.Join('\n', lines);
+    }
+
+    private static string LagOf(JsonNode member) =>
+        (long?)member["lag_bytes"] is { } bytes ? TextTable.Size(bytes)
+        : (string?)member["role"] == "standby" ? "unknown"
+        : "";
+}

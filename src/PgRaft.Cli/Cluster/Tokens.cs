@@ -1,0 +1,58 @@
+// pgraft token. Tokens are roles, so they are made on the primary, and every member takes them.
+// Threading: one thread. Failure: CommandException.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Cluster;
+
+internal sealed class Tokens(ClusterAccess cluster, Output output)
+{
+    public static readonly TimeSpan UsualTime = TimeSpan.FromHours(1);
+
+    public ExitCode Print(TimeSpan validFor)
+    {
+        using var primary = cluster.OpenPrimary();
+        primary.AllowWrites();
+        var token = JoinToken.Create();
+        var expires = primary.Value(
+            "pgraft.add_token($1, $2, $3::interval)", token.Id,
+            ReplicationLogin.VerifierOf(token.Password), Duration.ToSql(validFor));
+        var server = primary.Server;
+        string host = server.Port == Endpoint.UsualPort ? server.Host : $"{server}";
+        string command = $"pgraft join {(host[0] == '[' ? $"'{host}'" : host)} --token {token}";
+        output.Step("Token", $"valid until {TextTable.Time(expires)}. On each new host, run:");
+        var result = new JsonObject
+        {
+            ["host"] = host,
+            ["token"] = $"{token}",
+            ["expires"] = expires,
+            ["command"] = command,
+        };
+        output.Result(result, command);
+        return ExitCode.Done;
+    }
+
+    public ExitCode List()
+    {
+        using var primary = cluster.OpenPrimary();
+        var tokens = primary.Rows("""
+            SELECT substring(rolname FROM '^pgraft_token_(.*)') AS id, rolvaliduntil AS expires
+            FROM pg_roles WHERE starts_with(rolname, 'pgraft_token_') AND rolvaliduntil > now()
+            ORDER BY expires
+            """);
+        output.Result(tokens, tokens.Count == 0 ? "No token is valid." : TextTable.Of(
+            tokens, ("ID", t => t["id"]), ("EXPIRES", t => TextTable.Time(t["expires"]))));
+        return ExitCode.Done;
+    }
+
+    /// <param name="token">Its id, or all of it.</param>
+    public ExitCode Revoke(string token)
+    {
+        string id = token.Split('.')[0].Trim().ToLowerInvariant();
+        using var primary = cluster.OpenPrimary();
+        primary.AllowWrites();
+        primary.Value("pgraft.revoke_token($1)", id);
+        output.Result(new JsonObject { ["revoked"] = id }, $"Token {id} is revoked.");
+        return ExitCode.Done;
+    }
+}

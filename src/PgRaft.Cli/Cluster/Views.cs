@@ -1,0 +1,99 @@
+// pgraft check, history and uri.
+// Threading: one thread. Failure: CommandException; a server that cannot be checked is a finding.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Cluster;
+
+internal sealed class Views(ClusterAccess cluster, Output output)
+{
+    private const string Timeouts =
+        "connect_timeout=2&tcp_user_timeout=1000&keepalives_idle=1&keepalives_interval=1";
+
+    private const string Findings = """
+        SELECT $1::integer AS node_id, severity, name, finding, advice
+        FROM pgraft.settings_check WHERE severity IS NOT NULL
+        """;
+
+    public ExitCode Check()
+    {
+        using var session = cluster.Open();
+        var result = session.Row("SELECT state, takes_writes, reason FROM pgraft.database");
+        JsonNode[] findings =
+            [.. cluster.Members(session).SelectMany(m => FindingsOf(m!, session))];
+        result["findings"] = new JsonArray(findings);
+        var lines = findings
+            .GroupBy(f => $"{f["severity"]}: {f["name"]}: {f["finding"]}\n  {f["advice"]}")
+            .Select(same => $"node {string.Join(", ", same.Select(f => f["node_id"]))}: {same.Key}")
+            .DefaultIfEmpty("No findings.");
+        output.Result(
+            result, string.Join('\n', [$"{result["state"]}: {result["reason"]}", .. lines]));
+        var code = Status.CodeOf(result);
+        return code == ExitCode.Done && findings.Any(f => (string?)f["severity"] != "notice")
+            ? ExitCode.Degraded
+            : code;
+    }
+
+    public ExitCode History()
+    {
+        using var session = cluster.Open();
+        var changes = session.Rows("""
+            SELECT number, at, kind, epoch, from_node, to_node, cause, ordered_by, from_lsn, to_lsn,
+                extract(epoch FROM pause)::float8 AS pause_seconds
+            FROM pgraft.failover_history ORDER BY number
+            """);
+        if (!session.IsTrue("(SELECT quorum FROM pgraft.health)"))
+        {
+            output.Step("Warning", "no leader is heard, so the latest changes may be missing");
+        }
+
+        output.Result(changes, TextTable.Of(
+            changes, ("TIME", c => TextTable.Time(c["at"])), ("KIND", c => c["kind"]),
+            ("FROM", c => c["from_node"]), ("TO", c => c["to_node"]),
+            ("NO WRITES", c => $"{(double?)c["pause_seconds"]:0.00 s}"),
+            ("BY", c => c["ordered_by"]), ("CAUSE", c => c["cause"])));
+        return ExitCode.Done;
+    }
+
+    public ExitCode ConnectionUri(string database, bool prefersStandby)
+    {
+        using var session = cluster.Open();
+        var hosts = cluster.Members(session).Select(
+            m => Endpoint.OfMember((string?)m!["address"]) ?? throw new CommandException(
+                ExitCode.Unavailable, $"the address of node {m["node_id"]} is not known",
+                "Start or remove it: clients would not find it if it became the primary."));
+        string uri = $"postgresql://{string.Join(',', hosts)}/{Uri.EscapeDataString(database)}"
+            + $"?target_session_attrs={(prefersStandby ? "prefer-standby" : "read-write")}&"
+            + Timeouts;
+        output.Result(new JsonObject { ["uri"] = uri }, uri);
+        return ExitCode.Done;
+    }
+
+    private IEnumerable<JsonNode> FindingsOf(JsonNode member, Session asked)
+    {
+        int id = (int)member["node_id"]!;
+        try
+        {
+            using var other = asked.IsTrue("current_setting('pgraft.node_id') = $1", id) ? null
+                : Endpoint.OfMember((string?)member["address"]) is { } address
+                    && cluster.Login is { } login ? login.Open(address, Session.Patient)
+                : throw new CommandException(
+                    ExitCode.Unavailable, "no way to log in there is known");
+            return (other ?? asked).Rows(Findings, id).Select(row => row!.DeepClone());
+        }
+        catch (CommandException e)
+        {
+            return
+            [
+                new JsonObject
+                {
+                    ["node_id"] = id,
+                    ["severity"] = "unknown",
+                    ["name"] = "server",
+                    ["finding"] = $"it was not checked: {e.Message}",
+                    ["advice"] = "Run \"pgraft check\" on its host.",
+                },
+            ];
+        }
+    }
+}

@@ -1,0 +1,27 @@
+// How a server was started, so that it is started the same way again. An archive_command often has
+// its credentials in the server's environment.
+// Threading: immutable. Failure: what cannot be read is empty.
+namespace PgRaft.Cli.Host;
+
+/// <param name="Options">Of its command line.</param>
+/// <param name="LogFile">Its standard error.</param>
+/// <param name="Environment">NAME=VALUE; none = the caller's.</param>
+/// <param name="Unit">The unit of systemd whose main process it was.</param>
+internal sealed record Launch(string[] Options, string LogFile, string[] Environment, string? Unit)
+{
+    public static Launch Of(LocalServer server)
+    {
+        string[] words = server.ListOfPostmaster("cmdline", '\0');
+
+        // A path after -D may be relative to a directory that is no longer known.
+        var options = words.Where((word, i) =>
+            i > 0 && !word.StartsWith("-D", StringComparison.Ordinal) && words[i - 1] != "-D");
+        return new(
+            [.. options],
+            server.LinkOfPostmaster("fd/2") is ['/', ..] log && Libc.MayWrite(log)
+                && Libc.Stat(log).IsPlainFile
+                ? log
+                : $"{server.Home}/server.log",
+            server.ListOfPostmaster("environ", '\0'), Systemd.UnitOf(server));
+    }
+}

@@ -1,0 +1,73 @@
+// The PostgreSQL server on this host: where its files are, and what they say while it is down.
+// Threading: one thread. Failure: CommandException.
+using System.Globalization;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Host;
+
+/// <param name="Data">The data directory, which may not exist yet.</param>
+/// <param name="Config">The directory of postgresql.conf.</param>
+internal sealed record LocalServer(string Data, string Config)
+{
+    /// <summary>Such as 15/main; null = Debian's tools do not know it.</summary>
+    public string? DebianName { get; init; }
+
+    /// <summary>The member's own files. They are beside the data, so that no backup has them.
+    /// </summary>
+    public string Home => $"{Data}.pgraft";
+
+    /// <summary>pgraft.data_dir.</summary>
+    public string RaftDirectory => $"{Home}/raft";
+
+    public string PasswordFile => $"{Home}/pgpass";
+
+    public string AutoConf => $"{Data}/postgresql.auto.conf";
+
+    /// <summary>Null = there is no data.</summary>
+    public int? Major =>
+        int.TryParse(Files.Read($"{Data}/PG_VERSION"), out int major) ? major : null;
+
+    /// <summary>Null = it does not run. After a reboot another process may have the old number.
+    /// </summary>
+    public int? Postmaster =>
+        int.TryParse(LockFile[0], out int pid) && WorksInData(Math.Abs(pid)) ? Math.Abs(pid) : null;
+
+    /// <summary>Where the running server takes local connections.</summary>
+    public Endpoint? Socket => LockFile is [_, _, _, var port, var directory, var address, ..]
+        ? new(
+            directory.StartsWith('@') ? directory
+                : directory.Length > 0 ? Path.Combine(Data, directory)
+                : address is "*" or "" ? "localhost"
+                : address,
+            int.Parse(port, CultureInfo.InvariantCulture))
+        : null;
+
+    public bool IsStopping => Postmaster is not null && LockFile.Contains("stopping");
+
+    private string[] LockFile => Files.Read($"{Data}/postmaster.pid").Split('\n');
+
+    /// <summary>Where a link of the postmaster in /proc leads; null = unknown.</summary>
+    public string? LinkOfPostmaster(string name) =>
+        OfPostmaster(name, path => new FileInfo(path).LinkTarget);
+
+    /// <summary>The entries of one of its files there; none = unknown.</summary>
+    public string[] ListOfPostmaster(string name, char end) =>
+        OfPostmaster(name, Files.Read)?.Split(end)[..^1] ?? [];
+
+    private string? OfPostmaster(string name, Func<string, string?> read)
+    {
+        try
+        {
+            return Postmaster is { } pid ? read($"/proc/{pid}/{name}") : null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
+    private bool WorksInData(int pid) => Directory.Exists($"/proc/{pid}/cwd/.")
+        ? Libc.RealPath($"/proc/{pid}/cwd") == Data
+        : Files.Read($"/proc/{pid}/cmdline").Split('\0')[0].Split('/')[^1]
+            is "postgres" or "postmaster";
+}

@@ -1,0 +1,37 @@
+// The units that run a PostgreSQL server. One that is down is known by PGDATA, as on Red Hat.
+// Threading: blocks the caller. Failure: without systemd there are none.
+namespace PgRaft.Cli.Host;
+
+internal static class Systemd
+{
+    private const string Variable = "PGDATA=";
+
+    private static bool IsRunning => Directory.Exists("/run/systemd/system");
+
+    public static (string Unit, string Data)[] Servers() => IsRunning
+        ?
+        [
+            .. from line in Ask("list-unit-files", "--no-legend", "postgres*.service").Split('\n')
+               let unit = line.Split(' ')[0]
+               where unit.Length > 0 && !unit.Contains('@')
+               from word in Show(unit, "Environment").Split(' ')
+               where word.StartsWith(Variable, StringComparison.Ordinal)
+               select (unit, Libc.RealPath(word[Variable.Length..])),
+        ]
+        : [];
+
+    /// <summary>The unit whose main process the running server is, whatever its name.</summary>
+    public static string? UnitOf(LocalServer server) => server.ListOfPostmaster("cgroup", '\n')
+        .Select(line => line.Split('/')[^1]).Distinct().FirstOrDefault(
+            unit => IsRunning && unit.EndsWith(".service", StringComparison.Ordinal)
+                && Show(unit, "MainPID") == $"{server.Postmaster}");
+
+    public static bool IsOfOwner(string unit) =>
+        IsRunning && Show(unit, "User") == Environment.UserName;
+
+    private static string Show(string unit, string property) =>
+        Ask("show", $"--property={property}", "--value", "--", unit);
+
+    private static string Ask(params string[] arguments) =>
+        Programs.TryRun("systemctl", arguments).Output;
+}

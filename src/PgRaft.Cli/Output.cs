@@ -1,0 +1,98 @@
+// All that the program prints. A result goes to standard output, as text or as one line of JSON;
+// progress and errors go to standard error. Text from servers cannot steer the terminal.
+// Threading: one thread. Failure: none.
+using System.Text.Json.Nodes;
+
+namespace PgRaft.Cli;
+
+internal sealed class Output(bool isJson)
+{
+    private const string ClearLine = "\r\e[K";
+    private const int ProgressLineMs = 10_000;
+
+    private bool _hasOpenLine;
+    private long _lastLineMs = Environment.TickCount64;
+
+    public static string Printable(string text) =>
+        string.Concat(text.Select(c => char.IsControl(c) && c != '\n' ? ' ' : c));
+
+    public void Result(JsonNode json, string text)
+    {
+        CloseLine();
+        Console.Out.WriteLine(isJson ? json.ToJsonString() : Printable(text));
+    }
+
+    public void ClearScreen()
+    {
+        if (!isJson && !Console.IsOutputRedirected)
+        {
+            Console.Out.Write("\e[H\e[2J");
+        }
+    }
+
+    public void Step(string name, string text) => Tell($"{name,-9} {text}");
+
+    /// <summary>Replaces the last one on a terminal; a log gets one now and then.</summary>
+    public void Progress(string name, string text)
+    {
+        if (!Console.IsErrorRedirected)
+        {
+            Console.Error.Write(ClearLine + Printable($"{name,-9} {text}"));
+            _hasOpenLine = true;
+        }
+        else if (Environment.TickCount64 - _lastLineMs >= ProgressLineMs)
+        {
+            Step(name, text);
+        }
+    }
+
+    public void Error(CommandException error)
+    {
+        Tell($"pgraft: {error.Message}"
+            + (error.Detail is null ? "" : $"\nDetail: {error.Detail}")
+            + (error.Hint is null ? "" : $"\nHint: {error.Hint}"));
+        if (isJson)
+        {
+            var json = new JsonObject
+            {
+                ["error"] = error.Message,
+                ["detail"] = error.Detail,
+                ["hint"] = error.Hint,
+                ["sqlstate"] = error.SqlState,
+                ["exit_code"] = (int)error.Code,
+            };
+            Result(json, "");
+        }
+    }
+
+    /// <summary>Asks only on a terminal; a script has said what it wants.</summary>
+    public void Confirm(string question, bool isConfirmed)
+    {
+        if (isConfirmed || isJson || Console.IsInputRedirected || Console.IsErrorRedirected)
+        {
+            return;
+        }
+
+        Console.Error.Write($"{Printable(question)} [y/N] ");
+        if (Console.In.ReadLine()?.Trim().ToLowerInvariant() is not ("y" or "yes"))
+        {
+            throw new CommandException(ExitCode.Failed, "nothing was changed");
+        }
+    }
+
+    private void Tell(string text)
+    {
+        CloseLine();
+        _lastLineMs = Environment.TickCount64;
+        Console.Error.WriteLine(Printable(text));
+    }
+
+    private void CloseLine()
+    {
+        if (_hasOpenLine)
+        {
+            Console.Error.Write(ClearLine);
+            _hasOpenLine = false;
+        }
+    }
+}

@@ -1,0 +1,47 @@
+// The program pgraft: sets servers up, and calls the extension's SQL functions, which decide.
+// Threading: one thread, because it changes its user (Host/Owner.cs). Failure: see ExitCode.
+using System.CommandLine;
+using System.CommandLine.Invocation;
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli;
+
+internal static class Program
+{
+    private static int Main(string[] arguments)
+    {
+        var output = new Output(arguments.Contains("--json"));
+        try
+        {
+            IgnoreSystemAuthorities();
+            var parsed = new Verbs(output).CreateRoot().Parse(
+                arguments is [] or ["help", ..] ? [.. arguments.Skip(1), "--help"] : arguments);
+            if (parsed.Action is ParseErrorAction)
+            {
+                var verb = parsed.CommandResult.Command;
+                throw new CommandException(
+                    ExitCode.Usage, string.Join(' ', parsed.Errors.Select(e => e.Message)),
+                    $"See \"pgraft {(verb is RootCommand ? "" : $"{verb.Name} ")}--help\".");
+            }
+
+            return parsed.Invoke(new() { EnableDefaultExceptionHandler = false });
+        }
+        catch (Exception e)
+        {
+            var failure = CommandException.From(e);
+            output.Error(failure);
+            return (int)failure.Code;
+        }
+    }
+
+    // No connection relies on them (Session.cs), and reading them takes 70 ms. Programs that are
+    // started get .NET's copy of the environment, which its first change makes.
+    private static void IgnoreSystemAuthorities()
+    {
+        foreach (string name in (string[])["SSL_CERT_FILE", "SSL_CERT_DIR"])
+        {
+            Environment.SetEnvironmentVariable(name, Environment.GetEnvironmentVariable(name));
+            Libc.SetVariable(name, "/dev/null");
+        }
+    }
+}

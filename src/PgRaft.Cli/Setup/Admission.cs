@@ -1,0 +1,142 @@
+// The cluster's side of a join: a node id, the vote, and the wait until the server takes part.
+// Threading: one thread; other hosts may join at the same time. Failure: CommandException.
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Cluster;
+
+namespace PgRaft.Cli.Setup;
+
+internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Output output)
+{
+    // "pgra", for pg_try_advisory_lock.
+    private const int LockSpace = 0x70677261;
+
+    private const string Streams = """
+        EXISTS (SELECT FROM pg_stat_replication
+            WHERE starts_with(application_name, $1) AND state = 'streaming')
+        """;
+
+    // Another change of members, or another server's trouble, is waited for so long.
+    private static readonly TimeSpan OthersLimit = TimeSpan.FromSeconds(10);
+
+    /// <summary>The member that has this one's Raft address; null = there is none.</summary>
+    public static int? NodeAt(Session session, Member member)
+    {
+        session.Value($"{session.Schema}.pgraft_log_sync_with_leader()");
+        return (int?)session.Value(
+            "(SELECT node_id FROM pgraft.nodes WHERE address = $1 AND port = $2::integer)",
+            member.Address, member.RaftPort);
+    }
+
+    /// <summary>The session of a join that was killed may still be adding this server. It has the
+    /// lock of the node id until it is done.</summary>
+    public static bool HasJoined(Session primary, Journal journal)
+    {
+        var member = journal.Member;
+        if (journal.Stage == Stage.Adding)
+        {
+            primary.Execute($"SELECT pg_advisory_lock({LockSpace}, {member.NodeId})::text");
+        }
+
+        return NodeAt(primary, member) == member.NodeId;
+    }
+
+    /// <summary>No other host gets it while the session lasts.</summary>
+    public static int ReserveNodeId(Session primary, int preferred)
+    {
+        int id = preferred > 0
+            ? preferred
+            : (int)primary.Value("(SELECT max(node_id) + 1 FROM pgraft.nodes)")!;
+        while (!primary.IsTrue($"pg_try_advisory_lock({LockSpace}, $1::integer)", id)
+            || primary.IsTrue("$1::integer IN (SELECT node_id FROM pgraft.nodes)", id))
+        {
+            id++;
+        }
+
+        return id;
+    }
+
+    /// <summary>A second member that could not follow would stop the primary to be copied.
+    /// </summary>
+    public void AwaitCatchUp(Member member, Session primary)
+    {
+        var goal = primary.Value("pg_current_wal_flush_lsn()");
+        Wait.For(output, stallLimit, () =>
+        {
+            using var own = cluster.Login!.Open(member.Server, Session.Patient);
+            var wal = own.Row(
+                """
+                SELECT ($1::pg_lsn - pg_last_wal_replay_lsn())::bigint AS behind,
+                    EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') AS streams,
+                    coalesce(pg_last_wal_receive_lsn() >= $1::pg_lsn, false) AS has_all
+                """,
+                goal);
+            bool streams = (bool)wal["streams"]!;
+            return Member.WhyNotWaiting(own) ?? (streams && (bool)wal["has_all"]! ? null
+                : $"this server is {wal["behind"]} bytes behind the primary"
+                    + (streams ? "" : ", and gets no WAL from it; see its log"));
+        });
+    }
+
+    public void Add(Member member, Session primary)
+    {
+        var clock = Stopwatch.StartNew();
+        primary.Execute("SET pgraft.request_timeout = '60s'");
+        Wait.For(output, OthersLimit * 2, () =>
+        {
+            try
+            {
+                if (NodeAt(primary, member) != member.NodeId)
+                {
+                    primary.Value(
+                        $"{primary.Schema}.pgraft_add_node($1::integer, $2, $3::integer)",
+                        member.NodeId, member.Address, member.RaftPort);
+                }
+
+                return null;
+            }
+            catch (CommandException e)
+            {
+                return clock.Elapsed < OthersLimit ? e.Message : throw e.With(ExitCode.Failed, "");
+            }
+        });
+    }
+
+    /// <summary>Returns the row of pgraft.database, with the number of members.</summary>
+    public JsonObject AwaitFollowing(int nodeId)
+    {
+        var following = new Stopwatch();
+        JsonObject database = [];
+        Wait.For(output, stallLimit + OthersLimit, () =>
+        {
+            using var primary = cluster.OpenPrimary();
+            var members = cluster.Members(primary);
+            var own = members.FirstOrDefault(m => (int)m!["node_id"]! == nodeId)
+                ?? throw new CommandException(ExitCode.Failed, $"node {nodeId} was removed");
+
+            // The leader's last report may be of the server as it was before its copy.
+            bool takesPart = (string?)own["role"] == "primary"
+                || (own["lag_seconds"] is not null && primary.IsTrue(Streams, $"pgraft_{nodeId}_"));
+            if (own["note"] is not null || !takesPart)
+            {
+                return $"node {nodeId}: {own["note"] ?? "it does not follow the primary yet"}";
+            }
+
+            following.Start();
+            database = primary.Row("SELECT state, reason, survives FROM pgraft.database");
+            (database["node_id"], database["members"]) = (nodeId, members.Count);
+            bool isSettled = members.Count < 3
+                ? (string?)own["sync"] != "async"
+                : (string?)database["state"] is "healthy" or "maintenance"
+                    || members.Any(m => m!["note"] is not null);
+            return isSettled || following.Elapsed > OthersLimit ? null : $"{database["reason"]}";
+        });
+        return database;
+    }
+
+    public static string Outlook(JsonObject database) =>
+        (int)database["members"]! == 2 ? "Two members tolerate no failure: add a third."
+        : (string?)database["state"] == "healthy"
+            ? $"The database survives the loss of {database["survives"]}."
+        : $"State of the database: {database["state"]}: {database["reason"]}.";
+}

@@ -1,0 +1,268 @@
+// The copy of the database for join and reinit.
+//
+// Old data is renamed, and only data that was never used is deleted. The copy goes into a directory
+// with a random name, so an interrupted one is removed without a look at anything else. It loses
+// its source's identity there, and becomes a data directory with the last entry that moves up.
+// Threading: one thread. Failure: CommandException; see Journal.
+using System.Security.Cryptography;
+using System.Text.RegularExpressions;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli.Setup;
+
+internal sealed partial class DataCopy(LocalServer server, Installation installation, Output output)
+{
+    public const string PartialName = "pgraft.partial.";
+    public const string OldName = ".old.";
+
+    // Each object that a user creates has at least this number.
+    private const int FirstUserOid = 16384;
+
+    /// <summary>Null if the data directory is empty.</summary>
+    public OldData? FindOld()
+    {
+        if (Files.List(server.Data).Length == 0)
+        {
+            return null;
+        }
+
+        if (Files.IsMountPoint(server.Data))
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"\"{server.Data}\" is a mount point, and cannot be set aside",
+                "Stop the server, move all out of that directory, and run this again.");
+        }
+
+        bool wasMember =
+            ConfigText.Filter(Files.Read(server.AutoConf), n => n == "pgraft.role") != "";
+        return new(
+            $"{server.Data}{OldName}{DateTime.UtcNow:yyyyMMdd-HHmmss}",
+            installation.SystemId(server.Data),
+            !wasMember && IsUnused(), wasMember);
+    }
+
+    public void RequireRoom(Session primary)
+    {
+        long needed = (long)primary.Value("pg_tablespace_size('pg_default')")!;
+        long free = new DriveInfo(Files.NearestExisting(server.Data)).AvailableFreeSpace;
+        if (free < needed)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"the database has {TextTable.Size(needed)}, and "
+                    + $"{TextTable.Size(free)} are free for it",
+                $"Make room for \"{server.Data}\".");
+        }
+    }
+
+    /// <summary>Takes the journal to <see cref="Stage.Starting"/>.</summary>
+    /// <param name="journal">At any stage.</param>
+    /// <param name="cluster">Has the primary.</param>
+    /// <param name="adapt">Gets the directory of the complete copy.</param>
+    public void Run(Journal journal, ClusterAccess cluster, Action<string>? adapt = null)
+    {
+        if (journal.Stage == Stage.Preparing)
+        {
+            SetAside(journal);
+        }
+
+        if (journal.Stage <= Stage.Copying)
+        {
+            string copy = Copy(journal, cluster);
+            MakeStandby(copy);
+            adapt?.Invoke(copy);
+            journal.Enter(Stage.Placing, server);
+        }
+
+        if (journal.Stage == Stage.Placing)
+        {
+            Place($"{server.Data}/{journal.Copy}");
+            journal.Enter(Stage.Starting, server);
+        }
+
+        // A member may have been promoted by now.
+        if (journal is { Stage: Stage.Starting, Verb: "join" })
+        {
+            RequireCopy(journal);
+        }
+    }
+
+    public void RequireCopy(Journal journal)
+    {
+        if (installation.SystemId(server.Data) != journal.SystemId
+            || !File.Exists($"{server.Data}/standby.signal"))
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"\"{server.Data}\" is no longer the copy that pgraft has made",
+                "It is left as it is. Stop the server, move that data away, and undo the join.");
+        }
+    }
+
+    public void RemoveUnfinished(Journal journal)
+    {
+        if (journal.Copy is { Length: > 0 } name && Directory.Exists(server.Data))
+        {
+            Files.Delete($"{server.Data}/{name}");
+        }
+    }
+
+    /// <summary>Returns where the old data stays; null = there is none.</summary>
+    public string? DisposeOfOld(Journal journal)
+    {
+        if (journal.Old is not { } old || !Directory.Exists(old.Aside))
+        {
+            return null;
+        }
+
+        // Its configuration may be all that somebody has put into it.
+        if (old.IsUnused && server.Config != server.Data && IsUnused(old.Aside, "shut down"))
+        {
+            Files.Delete(old.Aside);
+            return null;
+        }
+
+        output.Step("Old data", $"{old.Aside}; delete it when you no longer need it");
+        return old.Aside;
+    }
+
+    private bool IsUnused()
+    {
+        if (server.Postmaster is null)
+        {
+            return IsUnused(server.Data, "shut down");
+        }
+
+        try
+        {
+            if (!IsUnused(server.Data, "in production"))
+            {
+                return false;
+            }
+
+            using var session = Session.OpenLocal(server, Session.Patient);
+            session.Execute("CHECKPOINT");
+            return IsUnused(server.Data, "in production");
+        }
+        catch (CommandException)
+        {
+            return false;
+        }
+    }
+
+    private bool IsUnused(string directory, string state) =>
+        installation.Control(directory, "Database cluster state") == state
+        && int.TryParse(
+            installation.Control(directory, "Latest checkpoint's NextOID"), out int next)
+        && next < FirstUserOid && new FileInfo($"{directory}/pg_wal").LinkTarget is null;
+
+    private void SetAside(Journal journal)
+    {
+        if (journal.Old is not { } old || Directory.Exists(old.Aside))
+        {
+            return;
+        }
+
+        if (installation.SystemId(server.Data) != old.SystemId || (old.IsUnused && !IsUnused()))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"the data in \"{server.Data}\" has changed since this was begun");
+        }
+
+        new ServerControl(server, installation, journal.Launch).Stop();
+        Files.Rename(server.Data, old.Aside);
+    }
+
+    private string Copy(Journal journal, ClusterAccess cluster)
+    {
+        using var primary = cluster.OpenPrimary();
+
+        // A pg_basebackup outlives a pgraft that is killed.
+        primary.Rows(
+            "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE "
+                + "application_name = $1",
+            journal.Copy);
+        RemoveUnfinished(journal);
+        if (Files.List(server.Data) is [var entry, ..])
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"\"{entry}\" is in the way",
+                "The data directory has to be empty.");
+        }
+
+        Files.CreateDirectory(server.Data);
+        journal.Copy = PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
+        journal.Enter(Stage.Copying, server);
+        string copy = $"{server.Data}/{journal.Copy}";
+        string source = ReplicationLogin.ConnInfo(server.PasswordFile, primary.Server);
+        output.Step("Copy", $"from {primary.Server}, after a checkpoint there");
+        Programs.Checked("pg_basebackup", Programs.TryRun(
+            installation.PathOf("pg_basebackup"),
+            [
+                "--pgdata", copy, "--checkpoint=fast", "--progress", "--no-password",
+                "--no-manifest",
+                "--dbname", $"{source} application_name={journal.Copy}",
+            ],
+            isProgress: ShowProgress));
+        return installation.SystemId(copy) == journal.SystemId ? copy : throw new CommandException(
+            ExitCode.Refused, $"{primary.Server} has another database than this cluster's");
+    }
+
+    private bool ShowProgress(string line)
+    {
+        var progress = ProgressLine().Match(line);
+        if (long.TryParse(progress.Groups[1].Value, out long kilobytes))
+        {
+            output.Progress("Copy", $"{progress.Groups[2]} % of {TextTable.Size(kilobytes << 10)}");
+        }
+
+        return progress.Success || line == "waiting for checkpoint";
+    }
+
+    // The source's role stays: with it the server commits nothing, whoever promotes it.
+    private void MakeStandby(string copy)
+    {
+        string model = $"{copy}/PG_VERSION";
+        Files.WriteLike(model, $"{copy}/standby.signal", "");
+        Files.Edit(
+            $"{copy}/postgresql.auto.conf",
+            text => ConfigText.Filter(text, n => n == "pgraft.role" || !Enrollment.IsOfOneHost(n)));
+        File.Delete($"{copy}/{Configuration.FileName}");
+
+        // A link to a file is not copied, and Debian keeps these elsewhere.
+        string[] needed =
+            server.Config == server.Data ? ["postgresql.conf", "pg_hba.conf", "pg_ident.conf"] : [];
+        foreach (string name in needed.Where(name => !File.Exists($"{copy}/{name}")))
+        {
+            Files.WriteLike(model, $"{copy}/{name}", "");
+        }
+
+        Files.Edit($"{copy}/postgresql.conf", text => ConfigText.Filter(
+            ConfigText.WithoutInclude(text),
+            name => name is not ("data_directory" or "hba_file" or "ident_file")
+                && !name.StartsWith("pgraft.", StringComparison.Ordinal)));
+    }
+
+    private void Place(string copy)
+    {
+        if (!Directory.Exists(copy))
+        {
+            return;
+        }
+
+        File.SetUnixFileMode(server.Data, File.GetUnixFileMode(copy));
+        foreach (string entry in Files.List(copy).OrderBy(e => Path.GetFileName(e) == "PG_VERSION"))
+        {
+            string target = $"{server.Data}/{Path.GetFileName(entry)}";
+            Files.Rename(entry, Path.Exists(target)
+                ? throw new CommandException(ExitCode.Refused, $"\"{target}\" is in the way")
+                : target);
+        }
+
+        Files.Delete(copy);
+    }
+
+    [GeneratedRegex(@"[0-9]+/([0-9]+) kB \(([0-9]+)%\)")]
+    private static partial Regex ProgressLine();
+}

@@ -1,0 +1,93 @@
+// What a member gives for a token (pgraft.enroll), and what a new server takes of its settings.
+// It is kept in a file until the join is done, so that a long copy may outlast the token.
+// Threading: immutable. Failure: CommandException with the likely cause.
+using System.Text;
+using System.Text.Json;
+using Npgsql;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Setup;
+
+internal sealed record Enrollment(
+    string Cluster, string SystemId, int Major, string Secret, string Passfile, string Authority,
+    string? AuthorityKey, byte[] Hba, Dictionary<string, string> Settings)
+{
+    public const string FileName = "enrollment.json";
+
+    // Beginnings of the names of settings that say where, what or whose standby a server is.
+    private static readonly string[] HostSettings =
+    [
+        "data_directory", "hba_file", "ident_file", "external_pid_file", "port", "listen_addresses",
+        "unix_socket_", "cluster_name", "stats_temp_directory", "log_directory", "ssl", "primary_",
+        "synchronous_standby_names", "recovery_target", "recovery_min_apply_delay", "pgraft.",
+    ];
+
+    private static readonly string[] CommonSettings =
+    [
+        "pgraft.election_timeout", "pgraft.heartbeat_interval", "pgraft.request_timeout",
+        "pgraft.metrics_enabled", "pgraft.metrics_port",
+    ];
+
+    // A replaced database may have left other values, with which commits or the archive are lost.
+    private static readonly Dictionary<string, string> SafeDefaults = new()
+    {
+        ["archive_mode"] = "off",
+        ["archive_command"] = "",
+        ["archive_library"] = "",
+        ["archive_cleanup_command"] = "",
+        ["restore_command"] = "",
+        ["fsync"] = "on",
+        ["full_page_writes"] = "on",
+        ["synchronous_commit"] = "on",
+    };
+
+    public static bool IsOfOneHost(string setting) => !CommonSettings.Contains(setting)
+        && HostSettings.Any(start => setting.StartsWith(start, StringComparison.Ordinal));
+
+    public static Enrollment Fetch(Endpoint member, JoinToken token)
+    {
+        using var session = LogIn(member, token);
+        return session.Value("pgraft.enroll()").Deserialize(SetupJson.Default.Enrollment)!;
+    }
+
+    public static Enrollment Read(LocalServer server) => JsonSerializer.Deserialize(
+        File.ReadAllText($"{server.Home}/{FileName}"), SetupJson.Default.Enrollment)!;
+
+    public void Write(LocalServer server) => Files.Write(
+        $"{server.Home}/{FileName}", JsonSerializer.Serialize(this, SetupJson.Default.Enrollment));
+
+    /// <summary>Those that every server should have.</summary>
+    public IEnumerable<KeyValuePair<string, string>> ReadSharedSettings() => Settings
+        .UnionBy(SafeDefaults.Where(s => Major > 14 || s.Key != "archive_library"), s => s.Key)
+        .Where(s => !IsOfOneHost(s.Key));
+
+    /// <summary>The member's rules of pg_hba.conf.</summary>
+    public string[] ReadRules() => ConfigText.RulesOf(Encoding.Latin1.GetString(Hba));
+
+    private static Session LogIn(Endpoint member, JoinToken token)
+    {
+        try
+        {
+            return Session.Open(member, token.Role, token.Password, Session.Patient);
+        }
+        catch (CommandException e) when (e.SqlState is PostgresErrorCodes.InvalidPassword
+            or PostgresErrorCodes.InvalidAuthorizationSpecification)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"{member} does not accept the token from this host",
+                "It has expired, was revoked or is another cluster's: run \"pgraft token\" on a "
+                    + "member. Or pgraft's block in pg_hba.conf there lacks this host's network.",
+                e.Message);
+        }
+        catch (CommandException e) when (e.SqlState is null)
+        {
+            throw new CommandException(
+                ExitCode.Unavailable, $"no server at {member} has proved that it knows the token",
+                "Name a member and PostgreSQL's port, as \"pgraft token\" prints them, and check "
+                    + "that the token is valid and that no firewall is in the way.",
+                e.Message);
+        }
+    }
+}

@@ -1,0 +1,220 @@
+// Whether a server can begin a cluster, and which of its settings have to change for that.
+// Threading: one thread. Failure: CommandException, before anything is changed.
+using System.Globalization;
+using System.Net;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Setup;
+
+internal sealed class InitPlan(
+    SetupOptions options, LocalServer server, Installation installation, Output output)
+{
+    private const int Senders = 10;
+    private const int Workers = 8;
+    private const string ByHand =
+        "See \"An existing primary with standbys\" in high-availability.md.";
+
+    // Those that the user may have been asked to change are left out.
+    private const string Pending = """
+        (SELECT string_agg(name, ', ') FROM pg_file_settings WHERE error IS NOT NULL
+            AND NOT (name = 'shared_preload_libraries' AND setting LIKE '%pgraft')
+            AND name NOT IN ('listen_addresses', 'wal_level', 'wal_log_hints', 'hot_standby',
+                'max_wal_senders', 'max_replication_slots', 'max_worker_processes'))
+        """;
+
+    // A server with one of these must not even be started.
+    private static readonly (string File, string Problem, string Hint)[] Marks =
+    [
+        ("standby.signal", "this server is a standby", "Run \"pgraft init\" on the primary."),
+        ("recovery.signal", "this server is being recovered", "Finish that first."),
+        ("backup_label", "this data is a backup", "Recover it first."),
+        (
+            "patroni.dynamic.json", "Patroni manages this server",
+            "If it no longer does, remove patroni.dynamic.json from the data directory."),
+    ];
+
+    private static readonly (string Condition, string Problem, string Hint)[] Obstacles =
+    [
+        ("current_setting('is_superuser') = 'off'", "this needs a superuser", "Set PGUSER to one."),
+        (
+            "NOT EXISTS (SELECT FROM pg_available_extension_versions "
+                + "WHERE name = 'pgraft' AND version = '1.2')",
+            "pgraft 1.2 is not installed for this PostgreSQL",
+            "Install the package for its version."),
+        (
+            "EXISTS (SELECT FROM pg_settings WHERE name = 'pgraft.port') "
+                + "OR EXISTS (SELECT FROM pg_file_settings WHERE name ILIKE 'pgraft.%')",
+            "this server has a configuration for pgraft already",
+            "A cluster that was set up by hand stays so. To begin again, remove "
+                + "pgraft's settings."),
+        (
+            "current_setting('synchronous_standby_names') <> ''",
+            "commits would no longer wait for the standbys in synchronous_standby_names", ByHand),
+        (
+            $"EXISTS (SELECT FROM pg_roles WHERE rolname IN ('pgraft_join', "
+                + $"'{ReplicationLogin.Role}'))",
+            "this database has the roles of another cluster",
+            $"Run DROP OWNED BY and DROP ROLE for pgraft_join and {ReplicationLogin.Role}."),
+        (
+            "EXISTS (SELECT FROM pg_hba_file_rules WHERE error NOT LIKE 'hostssl%')",
+            "pg_hba.conf has an error, so the server would not start again",
+            "See pg_hba_file_rules."),
+    ];
+
+    /// <summary>As a superuser. An interrupted run may have left the server starting.</summary>
+    public Session Open() =>
+        Wait.Get(output, options.StallLimit, () => Session.OpenLocal(server, Session.Patient));
+
+    /// <summary>A server that is down is started to be asked, and stopped again if it is refused.
+    /// </summary>
+    public Journal Begin()
+    {
+        SetupLock.RequireFit(server);
+        var mark = Marks.FirstOrDefault(m => File.Exists($"{server.Data}/{m.File}"));
+        if (mark.Problem is not null)
+        {
+            throw new CommandException(ExitCode.Refused, mark.Problem, mark.Hint);
+        }
+
+        var launch = Launch.Of(server);
+        var journal = new Journal
+        {
+            Verb = "init",
+            Cluster = options.Name ?? "pgraft-cluster",
+            SystemId = installation.SystemId(server.Data) ?? "",
+            Major = server.Major!.Value,
+            Member = PlanMember(launch),
+            Launch = launch,
+            WasRunning = server.Postmaster is not null,
+            Rules = ClusterRoles.RulesFor(options.Networks),
+        };
+        var control = new ServerControl(server, installation, launch);
+        output.Confirm(
+            "The server is down. Start it as a primary?",
+            options.IsConfirmed || journal.WasRunning);
+        control.Start();
+        try
+        {
+            Check(journal);
+        }
+        catch (CommandException) when (!journal.WasRunning)
+        {
+            control.Stop();
+            throw;
+        }
+
+        SetupLock.Clear(server);
+        journal.Enter(Stage.Preparing, server);
+        return journal;
+    }
+
+    /// <summary>Those of PostgreSQL only where its present value would not do.</summary>
+    public OrderedDictionary<string, string> Settings(Journal journal)
+    {
+        var configuration = new Configuration(server, installation, journal.Launch);
+        var settings = journal.Member.Settings(server, journal.Cluster, configuration.HasTls);
+
+        // A limit could take the WAL of a slot that exists. Without one, there is a finding.
+        string slotLimit = Files.List($"{server.Data}/pg_replslot") is []
+            ? $"{(new DriveInfo($"{server.Data}/pg_wal").AvailableFreeSpace / 2) >> 20}MB"
+            : "-1";
+        (string Name, Func<string, string> Change)[] needs =
+        [
+            ("shared_preload_libraries", WithPgraft), ("listen_addresses", journal.Member.AddTo),
+            ("wal_level", level => level == "minimal" ? "replica" : level),
+            ("wal_log_hints", _ => "on"), ("hot_standby", _ => "on"),
+            ("restart_after_crash", _ => "on"), ("max_wal_senders", n => AtLeast(n, Senders)),
+            ("max_replication_slots", n => AtLeast(n, Senders)),
+            ("max_worker_processes", n => AtLeast(n, Workers)),
+            ("max_slot_wal_keep_size", size => size == "-1" ? slotLimit : size),
+        ];
+        foreach (var (name, change) in needs)
+        {
+            if (configuration.Current(name) is var present && change(present) != present)
+            {
+                settings[name] = change(present);
+            }
+        }
+
+        return settings;
+    }
+
+    private static string WithPgraft(string libraries) =>
+        libraries.Split(',').Any(
+            l => Path.GetFileNameWithoutExtension(l.Trim(' ', '"')) == "pgraft")
+            ? libraries
+            : $"{libraries.Trim()},pgraft".TrimStart(',');
+
+    private static string AtLeast(string number, int least) =>
+        $"{Math.Max(int.Parse(number, CultureInfo.InvariantCulture), least)}";
+
+    private Member PlanMember(Launch launch)
+    {
+        var member = Member.Plan(
+            options, options.Address ?? Network.OwnAddress(),
+            server is { Postmaster: not null, Socket: { } running }
+                ? running.Port
+                : Endpoint.ParsePort(installation.Setting(server, "port", launch.Options)));
+        var own = IPAddress.Parse(Network.AddressTowards(member.Server));
+        if (options.Networks is [_, ..]
+            && !options.Networks.Any(n => IPNetwork.Parse(n).Contains(own)))
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"--allow lacks this host's own address, {own}",
+                "Name the networks of all members.");
+        }
+
+        if ((member.AuthorityFile ?? member.CertificateFile ?? member.KeyFile) is not null)
+        {
+            string authority = member.AuthorityFile ?? throw new CommandException(
+                ExitCode.Usage, "a certificate of your own needs its authority", "Give --ca-file.");
+            Secrets.Check(member, File.ReadAllText(authority));
+        }
+
+        return member with { NodeId = 1 };
+    }
+
+    private void Check(Journal journal)
+    {
+        using var session = Open();
+        if (Obstacles.FirstOrDefault(o => session.IsTrue(o.Condition)) is (_, { } why, var hint))
+        {
+            throw new CommandException(ExitCode.Refused, why, hint);
+        }
+
+        if (!options.NoRestart && session.Value(Pending) is { } pending)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"the restart would also change {pending}",
+                "Restart the server first, to see that it starts with that, or use --no-restart.");
+        }
+
+        var settings = Settings(journal);
+        var overridden = session.Rows(
+            """
+            SELECT name, 'the command line' AS place FROM pg_settings WHERE source = 'command line'
+            UNION SELECT lower(name), sourcefile FROM pg_file_settings
+            WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL
+            """).Where(row => settings.ContainsKey((string)row!["name"]!)).ToArray();
+        if (overridden.Length > 0)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "settings that have to change are set where pgraft does not write",
+                "Give them these values there, or move them to postgresql.conf.",
+                string.Concat(overridden.Select(row => $"\nin {row!["place"]}: "
+                    + ConfigText.Line($"{row["name"]}", settings[$"{row["name"]}"]).TrimEnd())));
+        }
+
+        var member = journal.Member;
+        output.Step(
+            "Server",
+            $"PostgreSQL {journal.Major} in {server.Data}, at {member.Server}; Raft "
+                + $"port {member.RaftPort}");
+        output.Confirm(
+            "This restarts the server. Go on?",
+            options.IsConfirmed || options.NoRestart || !journal.WasRunning);
+    }
+}

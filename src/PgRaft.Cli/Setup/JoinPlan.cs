@@ -1,0 +1,158 @@
+// Whether this host can join, and with which address, ports and configuration.
+// Threading: one thread. Failure: CommandException; Begin changes nothing before its checks are
+// done.
+using System.Net;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Setup;
+
+internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output output)
+{
+    /// <param name="contact">A member.</param>
+    /// <param name="enrollment">From it.</param>
+    /// <param name="earlier">Of a membership that this server had before.</param>
+    public Journal Begin(Endpoint contact, Enrollment enrollment, Journal? earlier)
+    {
+        SetupLock.RequireFit(server);
+        var installation = Installation.Find(server, enrollment.Major);
+        var cluster = new ClusterAccess(server, output)
+        {
+            Contacts = [contact],
+            Login = ReplicationLogin.Parse(enrollment.Passfile),
+        };
+        using var primary = cluster.OpenPrimary();
+        var copy = new DataCopy(server, installation, output);
+        var journal = new Journal
+        {
+            Verb = "join",
+            Cluster = enrollment.Cluster,
+            SystemId = enrollment.SystemId,
+            Major = enrollment.Major,
+            Old = RequireReplaceable(copy.FindOld(), earlier, enrollment.Major),
+            Member = PlanMember(contact, enrollment, installation),
+            Launch = Launch.Of(server),
+            WasRunning = server.Postmaster is not null,
+            Rules = enrollment.ReadRules(),
+        };
+        RequireNewPlace(primary, journal.Member);
+        if (earlier?.SystemId == enrollment.SystemId)
+        {
+            RequireNewPlace(primary, earlier.Member);
+        }
+
+        copy.RequireRoom(primary);
+        output.Step("Cluster", $"{journal.Cluster}; {contact} has proved that it knows the token");
+        output.Confirm(
+            $"This sets the database in {server.Data} aside. Go on?",
+            options.IsConfirmed || journal.Old is null or { IsUnused: true });
+        if (earlier is not null)
+        {
+            output.Step(
+                "Old files", $"of node {earlier.Member.NodeId}: {SetupLock.SetAside(server)}");
+        }
+
+        SetupLock.Clear(server);
+        enrollment.Write(server);
+        journal.Enter(Stage.Preparing, server);
+        return journal;
+    }
+
+    /// <summary>Makes the copy this member, and otherwise like the member that it has joined: the
+    /// applications have to work here after a failover, and the archive too.</summary>
+    public void Configure(Journal journal, Enrollment enrollment, Configuration configuration)
+    {
+        configuration.RemoveSettings();
+        if (Libc.RealPath(configuration.Current("data_directory")) != server.Data)
+        {
+            throw new CommandException(
+                ExitCode.Refused, "the configuration names another data_directory",
+                $"Correct that in \"{server.Config}\".");
+        }
+
+        var member = journal.Member;
+        var settings = member.Settings(server, journal.Cluster, configuration.HasTls);
+        string listen = enrollment.Settings["listen_addresses"];
+        settings["listen_addresses"] =
+            member.AddTo(listen is "*" or "0.0.0.0" ? listen : "localhost");
+        settings["port"] = $"{member.Port}";
+        foreach (var (name, value) in enrollment.ReadSharedSettings())
+        {
+            string? taken = configuration.With(name, value);
+            if (taken is null)
+            {
+                output.Step("Warning", $"the cluster's value of {name} is not valid on this host");
+            }
+            else if (taken != configuration.Find(name))
+            {
+                settings[name] = value;
+            }
+        }
+
+        configuration.Install(Configuration.TextOf(settings), journal.Rules, output);
+        foreach (string rule in configuration.RulesBeyond(journal.Rules))
+        {
+            output.Step("Warning", $"this server's pg_hba.conf also has: {rule}");
+        }
+    }
+
+    private static void RequireNewPlace(Session primary, Member member)
+    {
+        if (Admission.NodeAt(primary, member) is { } id)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"node {id} has the address {member.Address}:{member.RaftPort}",
+                $"If this host replaces it, run \"pgraft remove {id}\" on another member first. "
+                    + "If only its data is lost, run \"pgraft reinit\" here.");
+        }
+    }
+
+    private OldData? RequireReplaceable(OldData? old, Journal? earlier, int major)
+    {
+        (string Problem, string Hint)? obstacle =
+            server.DebianName is { } name && name.Split('/')[0] != $"{major}"
+                ? ($"is not for PostgreSQL {major}", $"Run \"pg_createcluster {major} main\".")
+            : old is not null && server.Major is null
+                ? ("is not empty, and is no data directory", "Check -D, or empty it.")
+            : (old is { IsUnused: false } || earlier is not null) && !options.Replace
+                ? ("has a database that may be in use", "With --replace it is set aside.")
+            : (old is { WasMember: true } || earlier is not null) && server.Postmaster is not null
+                ? ("belongs to a member that runs", "Remove it from its cluster, and stop it.")
+            : null;
+        if (obstacle is var (problem, hint))
+        {
+            throw new CommandException(ExitCode.Refused, $"\"{server.Data}\" {problem}", hint);
+        }
+
+        if (new FileInfo($"{server.Data}/pg_wal").LinkTarget is { } wal)
+        {
+            output.Step("Warning", $"the copy has its WAL in the data directory, not in {wal}");
+        }
+
+        return old;
+    }
+
+    private Member PlanMember(Endpoint contact, Enrollment enrollment, Installation installation)
+    {
+        string address = options.Address ?? Network.AddressTowards(contact);
+        var own = Network.RequireOwn(address);
+        int? running = server.Postmaster is null ? null : server.Socket?.Port;
+        int usual = running ?? Endpoint.ParsePort(
+            installation.TrySetting(server, "port") is { Status: 0 } configured
+                ? configured.Output
+                : enrollment.Settings["port"]);
+        int port = Network.ChoosePort(
+            options.Port, usual, "--port",
+            p => p == running
+                || (Network.CanBind(own, p) && Network.CanBind(IPAddress.Loopback, p)));
+        var member = Member.Plan(options, address, port);
+        if (enrollment.AuthorityKey is null
+            || (member.CertificateFile ?? member.KeyFile) is not null)
+        {
+            Secrets.Check(member, enrollment.Authority);
+        }
+
+        return member;
+    }
+}

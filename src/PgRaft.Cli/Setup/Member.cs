@@ -1,0 +1,95 @@
+// What this member is, and the settings that follow from it.
+// Threading: immutable. Failure: CommandException.
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Setup;
+
+/// <summary>The files are the user's; null = pgraft has made them.</summary>
+internal sealed record Member(
+    int NodeId, string Address, int Port, int RaftPort, string? Zone, string? AuthorityFile,
+    string? CertificateFile, string? KeyFile)
+{
+    private const int UsualRaftPort = 7001;
+
+    public Endpoint Server => new(Address, Port);
+
+    /// <param name="options">What the user has chosen.</param>
+    /// <param name="address">Of this host.</param>
+    /// <param name="port">PostgreSQL's.</param>
+    public static Member Plan(SetupOptions options, string address, int port)
+    {
+        var own = Network.RequireOwn(address);
+        int raftPort = Network.ChoosePort(
+            options.RaftPort, UsualRaftPort, "--raft-port",
+            p => p != port && Network.CanBind(own, p));
+        return new(
+            0, address, port, raftPort, options.Zone, options.AuthorityFile,
+            options.CertificateFile, options.KeyFile);
+    }
+
+    /// <summary>listen_addresses, with this member's among them.</summary>
+    public string AddTo(string addresses)
+    {
+        string[] list = addresses.Split(
+            ',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        string any = Address.Contains(':') ? "::" : "0.0.0.0";
+        return list.Any(a => a == "*" || a == Address || a == any
+            || (a, Address) is ("localhost", "127.0.0.1"))
+            ? addresses
+            : string.Join(',', [.. list, Address]);
+    }
+
+    /// <param name="server">Its files.</param>
+    /// <param name="cluster">The name.</param>
+    /// <param name="hasTls">Whether PostgreSQL has a certificate of its own.</param>
+    public OrderedDictionary<string, string> Settings(
+        LocalServer server, string cluster, bool hasTls)
+    {
+        string home = server.Home;
+        var settings = new OrderedDictionary<string, string>
+        {
+            ["pgraft.cluster_id"] = cluster,
+            ["pgraft.node_id"] = $"{NodeId}",
+            ["pgraft.address"] = Address,
+            ["pgraft.port"] = $"{RaftPort}",
+            ["pgraft.zone"] = Zone ?? "",
+            ["pgraft.data_dir"] = server.RaftDirectory,
+            ["pgraft.manage_replication"] = "on",
+            ["pgraft.replication_conninfo"] = ReplicationLogin.ConnInfo(server.PasswordFile),
+            ["pgraft.auth_enabled"] = "on",
+            ["pgraft.cluster_secret_file"] = $"{home}/{Secrets.Secret}",
+            ["pgraft.tls_enabled"] = "on",
+            ["pgraft.tls_cert_file"] = CertificateFile ?? $"{home}/{Secrets.Certificate}",
+            ["pgraft.tls_key_file"] = KeyFile ?? $"{home}/{Secrets.Key}",
+            ["pgraft.tls_ca_file"] = AuthorityFile ?? $"{home}/{Secrets.Authority}",
+            ["pgraft.tls_ca_key_file"] = KeyFile is null ? $"{home}/{Secrets.AuthorityKey}" : "",
+        };
+        if (!hasTls)
+        {
+            settings["ssl"] = "on";
+            settings["ssl_cert_file"] = settings["pgraft.tls_cert_file"];
+            settings["ssl_key_file"] = settings["pgraft.tls_key_file"];
+        }
+
+        return settings;
+    }
+
+    /// <summary>Null once the worker can be added to a cluster.</summary>
+    public static string? WhyNotWaiting(Session own)
+    {
+        string? state = (string?)own.Value("(SELECT worker FROM pgraft.health)");
+        try
+        {
+            // Its error has the worker's reason.
+            _ = state == "ERROR" ? own.Value($"{own.Schema}.pgraft_get_term()") : null;
+        }
+        catch (CommandException e)
+        {
+            throw e.With(ExitCode.Failed, "");
+        }
+
+        return state is "WAITING" or "RUNNING" ? null : $"pgraft's worker is {state}; see the log";
+    }
+}

@@ -1,0 +1,141 @@
+// The verbs with their options and help, and what each of them runs.
+// Threading: one thread. Failure: CommandException.
+using System.CommandLine;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+using PgRaft.Cli.Setup;
+using static PgRaft.Cli.Input.Options;
+
+namespace PgRaft.Cli;
+
+internal sealed class Verbs(Output output)
+{
+    private const string Completion = """
+        _pgraft() {
+            local IFS=$'\n' line=${COMP_LINE:0:COMP_POINT}
+            line=${line#* }
+            COMPREPLY=($(compgen -W "$("$1" "[suggest:${#line}]" "$line")" -- "$2"))
+        }
+        complete -o default -F _pgraft pgraft
+        """;
+
+    private readonly Dictionary<Command, string[]> _examples = [];
+
+    public RootCommand CreateRoot()
+    {
+        var root = new RootCommand("Sets up and operates a highly available PostgreSQL.")
+        {
+            DataDirectory, Json,
+        };
+        foreach (var verb in (Command[])[.. SetupVerbs(), .. ViewVerbs(), .. OrderVerbs()])
+        {
+            root.Add(verb);
+        }
+
+        _examples[root] = ["init", "join 10.0.1.11 --token TOKEN", "status"];
+        HelpWithExamples.Install(root, _examples);
+        return root;
+    }
+
+    private static LocalServer Server(ParseResult given) =>
+        ServerFinder.Find(given.GetValue(DataDirectory));
+
+    private ClusterAccess Cluster(ParseResult given) => new(Server(given), output);
+
+    private Command[] SetupVerbs() =>
+    [
+        Verb(
+            "init", "Make this server the primary of a new cluster. Restarts it once.",
+            [Name, .. OfMember, Allow, AuthorityFile, NoRestart],
+            g => new Init(SetupOptions.Of(g), Server(g), output).Run(),
+            "init", "init --name shop --address 10.0.1.11 --zone A --allow 10.0.0.0/16"),
+        Verb(
+            "token", "Print the command with which another host joins.", [Ttl, List, Revoke],
+            g => Token(g, new Tokens(Cluster(g), output)),
+            "token --ttl 10m", "token --revoke 3fa9c1d2"),
+        Verb(
+            "join", "Copy the database to this host, and add it as a standby.",
+            [Contact, TokenText, TokenFile, .. OfMember, Port, Replace],
+            g => new Join(SetupOptions.Of(g), Server(g), output).Run(
+                Endpoint.Parse(g.GetRequiredValue(Contact)),
+                () => JoinToken.Read(g.GetValue(TokenText), g.GetValue(TokenFile))),
+            "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B"),
+        Verb(
+            "reinit", "Copy the database to this standby again. Its old data is set aside.",
+            [Yes, StallLimit], g => new Reinit(SetupOptions.Of(g), Server(g), output).Run(),
+            "reinit"),
+        Verb(
+            "undo", "Take back an init, a join or a reinit that has not finished.", [],
+            g => new Undo(Server(g), output).Run(), "undo"),
+    ];
+
+    private Command[] ViewVerbs() =>
+    [
+        Verb(
+            "status", "Show whether writes work, and each server.", [Watch],
+            g => new Status(Cluster(g), output).Run(g.GetValue(Watch)),
+            "status --watch", "status --json"),
+        Verb(
+            "check", "List what is wrong on any server, with the remedy.", [],
+            g => new Views(Cluster(g), output).Check(), "check"),
+        Verb(
+            "history", "List changes of the primary, of the rules and of maintenance.", [],
+            g => new Views(Cluster(g), output).History(), "history"),
+        Verb(
+            "uri", "Print a connection string that finds the primary.", [Database, Standby],
+            g => new Views(Cluster(g), output).ConnectionUri(
+                g.GetRequiredValue(Database), g.GetValue(Standby)),
+            "uri shop", "uri shop --standby"),
+        Verb(
+            "completion", "Print the completion for bash.", [], _ => PrintCompletion(),
+            "completion >/etc/bash_completion.d/pgraft"),
+    ];
+
+    private Command[] OrderVerbs() =>
+    [
+        Verb(
+            "switchover", "Make another server the primary, without losing a commit.", [To],
+            g => new Orders(Cluster(g), output).Switchover(g.GetValue(To)),
+            "switchover", "switchover --to db2"),
+        Verb(
+            "failover", "Replace the primary now, whatever its state.", [AcceptLoss, Yes],
+            g => new Orders(Cluster(g), output).Failover(g.GetValue(AcceptLoss), g.GetValue(Yes)),
+            "failover"),
+        Verb(
+            "pause", "Suspend automatic failover for a time.", [PauseTime],
+            g => new Orders(Cluster(g), output).Pause(
+                Duration.Parse(string.Join(' ', g.GetRequiredValue(PauseTime)))),
+            "pause 10m", "pause 2 hours"),
+        Verb(
+            "resume", "Resume automatic failover.", [],
+            g => new Orders(Cluster(g), output).Resume(), "resume"),
+        Verb(
+            "remove", "Take a server out of the cluster. Its data stays.", [Node, Yes],
+            g => new Orders(Cluster(g), output).Remove(g.GetRequiredValue(Node), g.GetValue(Yes)),
+            "remove 3", "remove 10.0.1.13"),
+    ];
+
+    private static ExitCode Token(ParseResult given, Tokens tokens) =>
+        given.GetValue(Revoke) is { } id ? tokens.Revoke(id)
+        : given.GetValue(List) ? tokens.List()
+        : tokens.Print(given.GetValue(Ttl) is { } time ? Duration.Parse(time) : Tokens.UsualTime);
+
+    private ExitCode PrintCompletion()
+    {
+        output.Result(Completion, Completion);
+        return ExitCode.Done;
+    }
+
+    private Command Verb(
+        string name, string description, Symbol[] symbols, Func<ParseResult, ExitCode> run,
+        params string[] examples)
+    {
+        var verb = new Command(name, description);
+        symbols.OfType<Argument>().ToList().ForEach(verb.Add);
+        symbols.OfType<Option>().ToList().ForEach(verb.Add);
+        verb.SetAction(given => (int)run(given));
+        _examples[verb] = examples;
+        return verb;
+    }
+}

@@ -1,0 +1,67 @@
+// Waits for something that a server only shows when it is asked, and tells why it lasts.
+// Threading: blocks the caller. Failure: CommandException with the last reason.
+using System.Diagnostics;
+
+namespace PgRaft.Cli;
+
+internal static class Wait
+{
+    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan TellAfter = TimeSpan.FromSeconds(2);
+
+    /// <param name="output">Shows the reason.</param>
+    /// <param name="limit">Begins again with each reason that is new, which is progress.</param>
+    /// <param name="whyNot">Null = it has happened. A server that is unavailable is a reason.
+    /// </param>
+    public static void For(Output output, TimeSpan limit, Func<string?> whyNot)
+    {
+        var (total, stalled) = (Stopwatch.StartNew(), Stopwatch.StartNew());
+        var reasons = new HashSet<string>();
+        while (Ask(whyNot) is { } reason)
+        {
+            if (reasons.Add(reason))
+            {
+                stalled.Restart();
+            }
+
+            if (stalled.Elapsed > limit)
+            {
+                throw new CommandException(
+                    ExitCode.Unfinished, $"no progress for {limit.TotalSeconds:0} s: {reason}");
+            }
+
+            if (total.Elapsed > TellAfter)
+            {
+                output.Progress("Waiting", reason);
+            }
+
+            Pause(Rest);
+        }
+    }
+
+    /// <summary>Tries again while a server is unavailable.</summary>
+    public static T Get<T>(Output output, TimeSpan limit, Func<T> get)
+    {
+        T result = default!;
+        For(output, limit, () =>
+        {
+            result = get();
+            return null;
+        });
+        return result;
+    }
+
+    public static void Pause(TimeSpan time) => Thread.Sleep(time);
+
+    private static string? Ask(Func<string?> whyNot)
+    {
+        try
+        {
+            return whyNot();
+        }
+        catch (CommandException e) when (e.Code is ExitCode.Unavailable or ExitCode.Unfinished)
+        {
+            return e.Message;
+        }
+    }
+}

@@ -1,0 +1,85 @@
+// The user's configuration files, and the program's own.
+using System.Text.Json;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Setup;
+
+namespace PgRaft.Cli.Tests;
+
+public sealed class FileTests : IDisposable
+{
+    private static readonly string Golden = $"{TestRun.Top}/tests/PgRaft.Cli.Tests/golden";
+
+    private readonly string _directory = Directory.CreateTempSubdirectory("pgraft").FullName;
+
+    public void Dispose() => Directory.Delete(_directory, recursive: true);
+
+    [Fact]
+    public void A_file_keeps_its_bytes_its_mode_and_the_link_to_it()
+    {
+        byte[] before = [.. "# caf"u8, 0xe9, .. "\r\nlocal all all peer"u8];
+        var (path, link) = ($"{_directory}/real", $"{_directory}/link");
+        File.WriteAllBytes(path, before);
+        File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.GroupRead);
+        File.CreateSymbolicLink(link, "real");
+
+        Files.Edit(
+            link, text => ConfigText.WithBlock(ConfigText.WithBlock(text, ["old"]), ["new"]));
+        Assert.Equal(["new", "local all all peer"], ConfigText.RulesOf(File.ReadAllText(path)));
+        Files.Edit(link, ConfigText.WithoutBlock);
+
+        Assert.Equal(before, File.ReadAllBytes(path));
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.GroupRead, File.GetUnixFileMode(path));
+    }
+
+    [Fact]
+    public void A_block_without_its_end_takes_no_rule_of_the_user_with_it() =>
+        Assert.Throws<CommandException>(
+            () => ConfigText.WithoutBlock("# BEGIN pgraft\nours\nlocal all all peer\n"));
+
+    [Theory]
+    [InlineData("b\t # comment\r\n\nc\nown\n", "a")]
+    [InlineData("b\n", "a b c")]
+    [InlineData("c\nb\n", "a b")]
+    public void The_rules_of_the_cluster_keep_their_order(string text, string block) =>
+        Assert.Equal(block.Split(' '), ConfigText.RulesBefore(text, ["a", "b", "c"]));
+
+    [Fact]
+    public void Quotes_and_continued_lines_stay_one_rule() => Assert.Equal(
+        ["host \"a #  b\",c all"], ConfigText.RulesOf("host  \"a #  b\",c \\\r\n all#x\n"));
+
+    [Fact]
+    public void A_value_stays_one_value() =>
+        Assert.Equal("a = 'it''s\\\\\\nb'\n", ConfigText.Line("a", "it's\\\nb"));
+
+    [Fact]
+    public void The_files_of_release_1_2_are_read_and_written_alike()
+    {
+        var server = new LocalServer($"{_directory}/data", _directory);
+        Directory.CreateDirectory(server.Home);
+        string text = File.ReadAllText($"{Golden}/setup.json").Replace("/srv", _directory);
+        File.WriteAllText(Journal.PathOf(server), text);
+        File.Copy($"{Golden}/enrollment.json", $"{server.Home}/enrollment.json");
+
+        var journal = Journal.Read(server)!;
+        journal.Enter(journal.Stage, server);
+
+        Assert.Equal(
+            (Stage.Copying, "10.0.1.12:5432"), (journal.Stage, $"{journal.Member.Server}"));
+        using var golden = JsonDocument.Parse(text);
+        using var written = JsonDocument.Parse(File.ReadAllText(Journal.PathOf(server)));
+        Assert.True(JsonElement.DeepEquals(golden.RootElement, written.RootElement));
+        Assert.Equal(["local all all peer"], Enrollment.Read(server).ReadRules());
+        Assert.Equal(
+            ["1 10.0.1.11:5432", "3 [2001:db8::3]:5433"],
+            ClusterAccess.ParseServerList(File.ReadAllText($"{Golden}/servers"))
+                .Select(entry => $"{entry.Key} {entry.Value}"));
+        string[] damaged =
+            ["{}", text.Replace("0123abcd", "/../.."), text.Replace("data.old", "other.old")];
+        Assert.All(damaged, other =>
+        {
+            File.WriteAllText(Journal.PathOf(server), other);
+            Assert.Throws<CommandException>(() => Journal.Read(server));
+        });
+    }
+}

@@ -1,0 +1,47 @@
+// Base of the tests that run the compiled program on real servers.
+// Threading: classes run side by side. Failure: the servers' logs are shown.
+using System.Text.Json.Nodes;
+
+[assembly: AssemblyFixture(typeof(TestRun))]
+
+namespace PgRaft.Cli.Tests;
+
+public abstract class ProgramTest : IAsyncDisposable
+{
+    private protected Stack<IAsyncDisposable> Owned { get; } = [];
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (var resource in Owned)
+        {
+            await resource.DisposeAsync();
+        }
+
+        GC.SuppressFinalize(this);
+    }
+
+    private protected async Task<Site> NewSiteAsync(ServerPlace? place = null)
+    {
+        var site = new Site(await TestRun.NewDirectoryAsync("s"), place ?? ServerPlace.Loopback);
+        Owned.Push(site);
+        return site;
+    }
+
+    // A machine that runs several clusters keeps 3 s more easily than the default.
+    private protected async Task<(Site Site, JsonNode Invitation)> NewClusterAsync(
+        ServerPlace? place = null, params string[] options)
+    {
+        var first = await NewSiteAsync(place);
+        await first.CreateDatabaseAsync();
+        var invitation = await first.JsonAsync([.. first.Init, .. options]);
+        await first.SqlAsync("SELECT pgraft_configure_failover(failover_after => '3 s')");
+        return (first, invitation);
+    }
+
+    private protected async Task<Site> JoinAsync(JsonNode invitation, ServerPlace? place = null)
+    {
+        var site = await NewSiteAsync(place);
+        await site.ExpectAsync(0, "has joined", site.Join(invitation));
+        return site;
+    }
+}

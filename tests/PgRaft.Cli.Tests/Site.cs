@@ -1,0 +1,163 @@
+// One server as its administrator has it: a data directory, the compiled program, pg_ctl and psql.
+// Threading: one test. Failure: an assertion with all that was printed.
+using System.Text.Json.Nodes;
+
+namespace PgRaft.Cli.Tests;
+
+internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
+{
+    public const int Killed = 137;
+
+    private static readonly Lazy<Task<string>> Cutter = new(BuildCutterAsync);
+
+    public static string Program => $"{TestRun.BinDirectory}/pgraft";
+
+    public string Root => root;
+
+    public string Data => $"{root}/data";
+
+    public string Home => $"{Data}.pgraft";
+
+    public int Port { get; } = place.NetworkNamespace is null ? Ports.Next() : 5432;
+
+    public int RaftPort { get; } = Ports.Next();
+
+    /// <summary>A host of its own needs no options.</summary>
+    public string[] Init => place.NetworkNamespace is null
+        ? ["init", "--address", place.Address, "--raft-port", $"{RaftPort}"]
+        : ["init"];
+
+    public string Pid => File.ReadLines($"{Data}/postmaster.pid").First();
+
+    public string[] OldData => Directory.GetDirectories(root, "data.old.*");
+
+    private string[] OnHost =>
+        place.NetworkNamespace is { } name ? ["ip", "netns", "exec", name] : [];
+
+    /// <param name="invitation">What init or token has printed.</param>
+    public string[] Join(JsonNode invitation) =>
+    [
+        .. ((string)invitation["command"]!).Split(' ')[1..],
+        .. place.NetworkNamespace is null
+            ? (string[])["--port", $"{Port}", "--raft-port", $"{RaftPort}"]
+            : [],
+    ];
+
+    /// <summary>A running server without pgraft, whose table has the given number.</summary>
+    public async Task CreateDatabaseAsync(int? mark = 1, string settings = "")
+    {
+        await DataTemplate.CopyToAsync(Data);
+        File.AppendAllText(
+            $"{Data}/postgresql.conf",
+            $"port = {Port}\nunix_socket_directories = '@pgraft'\n"
+                + $"shared_buffers = 16MB\n{settings}");
+        await PgCtlAsync("start");
+        if (mark is not null)
+        {
+            await SqlAsync($"CREATE TABLE t AS SELECT {mark} AS i");
+        }
+    }
+
+    public Task<CommandResult> TryRunAsync(string[] arguments, params string[] environment) =>
+        Command.TryRunAsync(
+            "env", [.. OnHost, "env", .. environment, Program, .. arguments, "-D", Data]);
+
+    /// <summary>Returns all that it has printed.</summary>
+    public async Task<string> ExpectAsync(int status, string text, params string[] arguments)
+    {
+        var result = await TryRunAsync(arguments);
+        Assert.True(
+            result.Status == status && result.Output.Contains(text),
+            $"{arguments[0]}: not {status} with \"{text}\", but {result.Status}: {result.Output}");
+        return result.Output;
+    }
+
+    public async Task<JsonNode> JsonAsync(params string[] arguments) =>
+        JsonNode.Parse((await ExpectAsync(0, "", [.. arguments, "--json"])).Split('\n')[0])!;
+
+    public Task<CommandResult> AwaitAsync(int status, string text, params string[] arguments) =>
+        Poll.UntilAsync(
+            $"{arguments[0]} ends with {status} and \"{text}\"", () => TryRunAsync(arguments),
+            result => result.Status == status && result.Output.Contains(text),
+            TimeSpan.FromSeconds(90));
+
+    public Task AwaitHealthyAsync() => AwaitAsync(0, "healthy", "status");
+
+    /// <summary>Runs a command that is killed once it has written a file (cut.c).</summary>
+    public async Task CutAsync(string name, string[] arguments)
+    {
+        var result = await TryRunAsync(arguments, await CuttingAsync(name));
+        Assert.True(result.Status == Killed, result.Output);
+    }
+
+    /// <summary>Kills it after each change, and runs it again; returns how often.</summary>
+    public async Task<int> CutAtEachStepAsync(params string[] arguments)
+    {
+        string[] cutting = await CuttingAsync("");
+        for (int cuts = 0; ; cuts++)
+        {
+            if (await TryRunAsync(arguments, cutting) is { Status: not Killed } result)
+            {
+                Assert.True(result.Status == 0, $"after {cuts} cuts: {result.Output}");
+                return cuts;
+            }
+        }
+    }
+
+    public async Task<string> SqlAsync(string sql) => (await Command.RunAsync(
+        "env",
+        [
+            .. OnHost, $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", "@pgraft", "-p", $"{Port}",
+            "-U", TestRun.SuperUser, "-c", sql,
+        ])).Trim();
+
+    public Task PgCtlAsync(params string[] arguments) => Command.RunAsync(
+        "env",
+        [
+            "STARTED_BY=hand", .. OnHost,
+            .. TestRun.IsRoot ? (string[])["runuser", "-u", TestRun.ServerUser, "--"] : [],
+            $"{TestRun.BinDirectory}/pg_ctl", "-s", "-D", Data, "-l", $"{root}/log", .. arguments,
+        ]);
+
+    public Task<string> EnvironmentAsync() => SqlAsync(
+        "CREATE TEMP TABLE e (line text); COPY e FROM PROGRAM "
+            + "'env | grep -E \"^(STARTED_BY|SSL_CERT|PATH)\"'; TABLE e");
+
+    public Task CrashAsync() => PgCtlAsync("stop", "-m", "immediate");
+
+    public string Configuration() => string.Concat(
+        Directory.GetFiles(Data, "*.conf").Order().Select(File.ReadAllText));
+
+    public async ValueTask DisposeAsync()
+    {
+        if (TestContext.Current.TestState?.Result == TestResult.Failed)
+        {
+            foreach (string log in
+                ((string[])[$"{root}/log", $"{Home}/server.log"]).Where(File.Exists))
+            {
+                TestContext.Current.TestOutputHelper?.WriteLine(
+                    string.Join('\n', File.ReadLines(log).TakeLast(60).Prepend($"--- {log}")));
+            }
+        }
+
+        await Command.TryRunPostgresAsync(
+            TestRun.BinDirectory, "pg_ctl", "stop", "-m", "immediate", "-D", Data);
+        ServerProcesses.KillBelow(root);
+        Removal.Remove(root);
+    }
+
+    private static async Task<string[]> CuttingAsync(string name) =>
+    [
+        $"LD_PRELOAD={await Cutter.Value}", $"CUT_AT={name}",
+        $"CUT_SEEN={await TestRun.NewDirectoryAsync("seen")}",
+    ];
+
+    private static async Task<string> BuildCutterAsync()
+    {
+        string library = $"{await TestRun.NewDirectoryAsync("cut")}/cut.so";
+        await Command.RunAsync(
+            "gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", library,
+            $"{TestRun.Top}/tests/PgRaft.Cli.Tests/cut.c");
+        return library;
+    }
+}
