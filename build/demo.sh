@@ -85,29 +85,28 @@ pg_ctl_node()
 
 start_node()
 {
-    pg_ctl_node "$1" start -l "$dir/node$1.log" || fail "server $1 does not start; see below"
+    pg_ctl_node "$1" start -l "$dir/node$1.pgraft/server.log" || fail "server $1 does not start; see below"
 }
 
-write_settings()
+# node, arguments: runs the program for that server.
+pgraft()
 {
-    local node=$1
-    cat >>"$dir/node$node/postgresql.conf" <<CONF
+    PGUSER=$server_user "$bindir/pgraft" "${@:2}" -D "$dir/node$1"
+}
 
-port = ${pg_port[$node]}
-listen_addresses = '127.0.0.1'
+indented()
+{
+    sed 's/^./    &/'
+}
+
+create_database()
+{
+    as_server_user "$bindir/initdb" -N -A trust -U "$server_user" -D "$dir/node1" >/dev/null
+    cat >>"$dir/node1/postgresql.conf" <<CONF
+port = ${pg_port[1]}
 unix_socket_directories = '$dir'
 fsync = off				# the machine does not fail in this demo
 shared_buffers = 16MB
-wal_log_hints = on
-shared_preload_libraries = 'pgraft'
-pgraft.cluster_id = 'demo'
-pgraft.node_id = $node
-pgraft.address = '127.0.0.1'
-pgraft.port = ${raft_port[$node]}
-pgraft.data_dir = '$dir/pgraft$node'
-pgraft.initial_cluster = '1=127.0.0.1:${raft_port[1]},2=127.0.0.1:${raft_port[2]},3=127.0.0.1:${raft_port[3]}'
-pgraft.manage_replication = on
-pgraft.replication_conninfo = 'user=$server_user'
 CONF
 }
 
@@ -125,9 +124,9 @@ show_logs()
 {
     local node
     for node in 1 2 3; do
-        [ -f "$dir/node$node.log" ] || continue
+        [ -f "$dir/node$node.pgraft/server.log" ] || continue
         printf '\n--- end of the log of server %d\n' "$node"
-        tail -n 15 "$dir/node$node.log"
+        tail -n 15 "$dir/node$node.pgraft/server.log"
     done
 }
 
@@ -168,31 +167,25 @@ prepare()
     dir=$(make_server_dir)
     choose_ports
     tell "$("$bindir/postgres" --version) with pgraft, in $dir"
-    as_server_user "$bindir/initdb" -N -A trust -U "$server_user" -D "$dir/node1" >/dev/null
+    create_database
+    step "pgraft init"
+    pgraft 1 init --name demo --address 127.0.0.1 --raft-port "${raft_port[1]}" 2>&1 | tee "$dir/token" |
+        indented || fail "node 1 has not begun a cluster"
     for node in 2 3; do
-        as_server_user cp -a "$dir/node1" "$dir/node$node"
-        as_server_user touch "$dir/node$node/standby.signal"
+        step "pgraft join"
+        pgraft "$node" join "127.0.0.1:${pg_port[1]}" --token-file "$dir/token" --port "${pg_port[node]}" \
+            --raft-port "${raft_port[node]}" 2>&1 | indented || fail "node $node has not joined"
     done
-    for node in 1 2 3; do
-        write_settings "$node"
-        start_node "$node"
-    done
-    wait_until "$START_DEADLINE_MS" 1 t 'SELECT NOT pg_is_in_recovery()'
-    sql 1 'CREATE EXTENSION pgraft; CREATE TABLE orders (id bigint PRIMARY KEY)' >/dev/null ||
-        fail "node 1: $(tail -n 3 "$dir/psql.err")"
-    wait_until "$START_DEADLINE_MS" 1 2 "SELECT count(*) FROM pgraft.cluster WHERE sync = 'sync'"
+    sql 1 'CREATE TABLE orders (id bigint PRIMARY KEY)' >/dev/null || fail "node 1: $(tail -n 3 "$dir/psql.err")"
     show_cluster 1
-    tell "ready ($(since "$began")); a commit is acknowledged once a standby has it, too"
+    step "Ready after $(since "$began"); a commit is acknowledged once a standby has it, too"
 }
 
 show_cluster()
 {
-    local line
-    while IFS= read -r line; do
-        tell "$line"
-    done < <(sql "$1" "SELECT format('node %s  %-8s port %s, timeline %s%s', node_id, role,
-        split_part(address, ':', 2), timeline, ', ' || lag_bytes || ' bytes behind')
-        FROM pgraft.cluster ORDER BY node_id")
+    wait_until "$REJOIN_DEADLINE_MS" "$1" healthy 'SELECT state FROM pgraft.database'
+    step "pgraft status"
+    pgraft "$1" status | indented || :
 }
 
 # Numbers in a row, without an end: psql takes the next one when it has the answer to the last.
@@ -310,6 +303,8 @@ PGRAFT_DEMO_USER="$server_user"
 ENV
     step "The cluster stays up. To connect to the primary, whichever server that is:"
     tell "$bindir/psql \"host=127.0.0.1,127.0.0.1,127.0.0.1 port=${pg_port[1]},${pg_port[2]},${pg_port[3]} user=$server_user dbname=postgres target_session_attrs=read-write\""
+    printf '\nTo look at it:\n'
+    tell "$bindir/pgraft status -D $dir/node1"
     printf '\nTo stop it and remove it:\n'
     for node in 1 2 3; do
         tell "$run$bindir/pg_ctl stop -m immediate -D $dir/node$node"
