@@ -7,7 +7,8 @@
  * are taken, but cannot tell a file that is missing from an archive that is out.  So
  *
  * - a promoted server archives nothing before its first permit, and so nothing at all if
- *   it was promoted by hand or its appointment has not lasted (pgraft_archive_script);
+ *   it was promoted by hand or its appointment has not lasted (pgraft_archive_script),
+ *   not even later as a standby;
  * - it skips the numbers of registered timelines that it never got (TimelineFiles.cs);
  * - and it archives no ".partial" file, whose name has only the old timeline's number.  The
  *   new timeline's first segment has the same WAL.  The file gets its name back, which
@@ -58,16 +59,32 @@ pgraft_is_unregistered(void)
 	return pgraft_has_file(pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE));
 }
 
+/* Whether a file in pg_wal has the number of a timeline on which this server never had a permit. */
+bool
+pgraft_is_of_unregistered_timeline(const char *name)
+{
+	const char *number = pgraft_read_small_file(pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE));
+
+	return number[0] != '\0' && strncmp(name, number, strlen(number)) == 0;
+}
+
+static void
+write_unregistered(const char *number)
+{
+	char	   *path = pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE);
+
+	if (!pgraft_write_small_file(path, number))
+		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", path)));
+}
+
 /*
  * On a standby, for whenever and by whomever it is promoted.
  */
 void
 pgraft_hold_next_timeline(void)
 {
-	char	   *path = pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE);
-
-	if (!pgraft_has_file(path) && !pgraft_write_small_file(path, ""))
-		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", path)));
+	if (!pgraft_is_unregistered())
+		write_unregistered("");
 }
 
 /* Marked first: the checkpointer takes a segment without a status for one to be archived. */
@@ -96,6 +113,7 @@ complete_promotion(TimeLineID own)
 
 	if (list_length(history) < 2)
 		return;
+	write_unregistered(psprintf("%08X", own));
 	parent = lsecond(history);
 	take_back_partial(parent);
 	for (TimeLineID skipped = parent->tli + 1; skipped < own; skipped++)

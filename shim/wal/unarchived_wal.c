@@ -152,24 +152,19 @@ note_dropped(List *names)
 }
 
 /*
- * Before a rewind or a copy.  What has diverged belongs in no archive, and a timeline that was
- * never registered stays out of it also if the server starts as a standby with this data.
+ * Before a rewind or a copy.  What has diverged belongs in no archive.
  */
 void
 pgraft_set_unarchived_aside(void)
 {
 	ListCell   *cell;
 	List	   *dropped = NIL;
-	char	   *unregistered = !RecoveryInProgress() && pgraft_is_unregistered() ?
-		psprintf("%08X", pgraft_timeline()) : NULL;
 
 	foreach(cell, is_archiving() ? pgraft_list_ready_wal() : NIL)
 	{
 		char	   *name = lfirst(cell);
 
-		if (unregistered != NULL && strncmp(name, unregistered, strlen(unregistered)) == 0)
-			XLogArchiveForceDone(name);
-		if (!pgraft_is_of_ended_timeline(name))
+		if (pgraft_is_of_unregistered_timeline(name) || !pgraft_is_of_ended_timeline(name))
 			continue;
 		(void) mkdir(KEPT, pg_dir_create_mode);
 		if (link(psprintf(XLOGDIR "/%s", name), psprintf(KEPT "/%s", name)) != 0 &&
@@ -223,16 +218,16 @@ void
 pgraft_prepare_archiver(void)
 {
 	const char *own = pgraft_read_small_file(pgraft_in_data_dir(INHERITED));
+	bool		is_copy = pgraft_has_file("backup_label") || pgraft_pack_role(pgraft_role) == 0;
 	ListCell   *cell;
 
 	has_leftovers = false;
 	XLogArchiveMode = pgraft_archive_mode();
 	if (!is_archiving() || !pgraft_has_role() || !pgraft_has_file("standby.signal") || pgraft_is_recovered())
 		return;
-	if (pgraft_has_file("backup_label") || pgraft_pack_role(pgraft_role) == 0)
-		foreach(cell, pgraft_list_ready_wal())
-			if (strstr(own, lfirst(cell)) == NULL)
-				XLogArchiveForceDone(lfirst(cell));
+	foreach(cell, pgraft_list_ready_wal())
+		if ((is_copy && strstr(own, lfirst(cell)) == NULL) || pgraft_is_of_unregistered_timeline(lfirst(cell)))
+			XLogArchiveForceDone(lfirst(cell));
 
 	/* A data_dir that the core has not set up must stay empty. */
 	if (!pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))

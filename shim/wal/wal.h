@@ -13,7 +13,7 @@
 #define PGRAFT_RECORD_FILE "database"
 #define PGRAFT_PROMOTED_FILE "promoted"
 
-/* There too: on a standby, and after its promotion until its first permit. */
+/* There too: on a standby, and from its promotion until its first permit with the timeline. */
 #define PGRAFT_UNREGISTERED_FILE "unregistered"
 
 /* In place of a history file.  TimelineFiles.cs writes the same. */
@@ -58,6 +58,7 @@ extern int32 pgraft_count_unarchived(bool is_primary, uint64 role);
 extern bool pgraft_has_history(TimeLineID timeline);
 extern void pgraft_remove_last_stand_ins(TimeLineID reached);
 extern bool pgraft_is_unregistered(void);
+extern bool pgraft_is_of_unregistered_timeline(const char *name);
 extern void pgraft_hold_next_timeline(void);
 extern void pgraft_release_timeline(TimeLineID own, bool has_permit);
 

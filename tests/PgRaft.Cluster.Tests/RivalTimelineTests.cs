@@ -63,6 +63,26 @@ public sealed class RivalTimelineTests : ServerTest
         Assert.Empty(Directory.GetFiles(_archive.Location, "00000002*"));
     }
 
+    // Chaos in sync, seed 3060. The recovery before pg_rewind completes one more segment.
+    [Fact]
+    public async Task It_archives_nothing_as_a_standby_after_its_rewind_has_failed()
+    {
+        var cluster = await StartAsync();
+        var standby = cluster.Servers[3];
+        var unreadable = Directory.CreateDirectory(
+            Path.Combine(cluster.Servers[1].DataDirectory, "unreadable"), UnixFileMode.None);
+
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+
+        await standby.WaitForLogAsync("is starting with its present data");
+        unreadable.Delete();
+        await Poll.UntilAsync(
+            "no file waits for the archiver",
+            () => Directory.GetFiles(
+                Path.Combine(standby.DataDirectory, "pg_wal", "archive_status"), "*.ready") is []);
+        Assert.Empty(Directory.GetFiles(_archive.Location, "00000002*"));
+    }
+
     // PostgreSQL would aim at that timeline, and refuse to start.
     [Fact]
     public async Task A_standby_starts_with_the_stand_in_of_a_promotion_that_was_cut_short()

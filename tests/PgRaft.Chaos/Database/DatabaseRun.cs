@@ -19,6 +19,7 @@ internal sealed class DatabaseRun(
     private const int FaultsInStretch = 6;
     private const int MostShown = 10;
     private const string WalDiskSize = "512m";
+    private static readonly TimeSpan PauseToExplain = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan HealLimit = TimeSpan.FromSeconds(180);
     private readonly List<string> _violations = [];
     private int _acknowledged;
@@ -95,7 +96,7 @@ internal sealed class DatabaseRun(
             await CheckArchiveAsync(restore, load);
         }
 
-        if (_violations.Count > 0)
+        if (_violations.Count > 0 || _longestPause > PauseToExplain)
         {
             // Other runs may have the same output directory.
             string evidence = Path.Combine(
