@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			14u
+#define PGRAFT_ABI_VERSION			15u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -118,13 +118,11 @@ typedef struct PgraftHandshake
 #define PGRAFT_PERMIT_EPOCH(permit) ((permit) >> (PGRAFT_PERMIT_END_BITS + 1))
 #define PGRAFT_PERMIT_NOT_NEEDED	((UINT64_C(1) << PGRAFT_PERMIT_END_BITS) - 1)
 
-/* When a member requires the key that follows from database_nonce. */
-typedef enum PgraftKeyMode
+typedef struct PgraftSetting
 {
-	PGRAFT_KEY_AUTO = 0,
-	PGRAFT_KEY_ON = 1,
-	PGRAFT_KEY_OFF = 2
-} PgraftKeyMode;
+	const char *name;
+	const char *value;			/* a number is in the setting's own unit */
+} PgraftSetting;
 
 /*
  * What is to be said of a setting, judged by the shim (guc_findings.c).
@@ -149,57 +147,23 @@ typedef struct PgraftConfig
 								 * PgraftStatus */
 	int32_t		wake_fd;		/* eventfd; the core adds 1 when a log record
 								 * or a change of state waits */
-	int32_t		node_id;		/* 1..65535 */
-	int32_t		port;
-	int32_t		election_timeout_ms;	/* lower bound; upper is twice it */
-	int32_t		heartbeat_interval_ms;
-	int32_t		snapshot_interval_entries;
-	int32_t		max_log_entries;
-	int32_t		batch_size_entries;
-	int32_t		max_batch_delay_ms;
-	int32_t		compaction_threshold_revisions; /* 0 = never */
-	int32_t		max_value_size_bytes;
 	int32_t		debug;			/* 0 or 1: emit debug records */
-	int32_t		metrics_enabled;	/* 0 or 1: serve HTTP */
-	int32_t		metrics_port;
+	int32_t		settings_count;
 	int32_t		findings_count;
-	int32_t		auth_enabled;	/* 0 or 1: members prove that they know the
-								 * cluster secret */
-	int32_t		tls_enabled;	/* 0 or 1: members speak over TLS */
-	int32_t		listen_port;	/* where peers arrive; port is what they dial */
 	int64_t		quorum_since_us;	/* at start: since when the answers to the
 									 * three questions have been unknown, Unix
 									 * time; 0 = not known */
 	int64_t		live_members_since_us;
 	int64_t		may_act_since_us;
-	const char *cluster_id;
-	const char *address;		/* host or IP that peers dial */
-	const char *listen_address; /* host, IP or "*" */
 	const char *data_dir;		/* absolute path */
-	const char *initial_cluster;	/* "" or "1=host:port,..." */
 	const char *version;		/* of the extension, e.g. "1.0" */
-	const char *metrics_address;	/* host, IP or "*"; where HTTP is served */
-	const char *cluster_secret_file;	/* paths, absolute or relative to the
-										 * server's data directory; "" = not given */
-	const char *tls_cert_file;
-	const char *tls_key_file;
-	const char *tls_ca_file;
-	const char *tls_ca_key_file;
-	const PgraftFinding *findings;	/* so many as findings_count; taken over at a
-									 * reload, too */
+	const PgraftSetting *settings;	/* pgraft.*; see NodeSettings.cs */
+	const PgraftFinding *findings;	/* taken over at a reload, too */
 	uint64_t   *permit;			/* in shared memory; NULL in tests without */
 	const char *database_dir;	/* PostgreSQL's data directory, absolute */
-	const char *replication_address;	/* where standbys reach PostgreSQL: "" or
-										 * a host; taken over at a reload, as the
-										 * next three are */
-	const char *replication_conninfo;	/* libpq's parameters for it, but for those */
-	int32_t		manage_replication; /* 0 or 1 */
-	int32_t		failover_priority;	/* 0 = this server is never promoted */
 	const uint8_t *database_nonce;	/* random bytes that only physical copies of
 									 * the database share */
-	int32_t		database_nonce_bytes;	/* 0 = there are none */
-	int32_t		authenticate_members;	/* PgraftKeyMode; taken over at a reload */
-	const char *zone;			/* "" = none; taken over at a reload */
+	int64_t		database_nonce_bytes;	/* 0 = there are none */
 } PgraftConfig;
 
 /*

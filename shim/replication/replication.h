@@ -37,12 +37,6 @@ extern bool pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *see
 
 /* ---- auto_conf.c ---- */
 
-typedef struct PgraftSetting
-{
-	const char *name;
-	const char *value;			/* NULL = none */
-} PgraftSetting;
-
 extern uint64 pgraft_written_role(void);
 extern bool pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed);
 

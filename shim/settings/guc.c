@@ -19,6 +19,11 @@
 #include "postmaster/bgworker.h"
 #include "utils/builtins.h"
 
+enum
+{
+	KEY_AUTO, KEY_ON, KEY_OFF
+};
+
 char	   *pgraft_cluster_id = "pgraft-cluster";
 int			pgraft_node_id = 1;
 char	   *pgraft_address = "127.0.0.1";
@@ -44,7 +49,7 @@ char	   *pgraft_role = "";
 static char *shown_address = "";
 static char *zone = "";
 static char *masked_conninfo = "";
-static int	authenticate_members = PGRAFT_KEY_AUTO;
+static int	authenticate_members = KEY_AUTO;
 static int	failover_priority = 1;
 
 static int	snapshot_interval_entries = 10000;
@@ -201,11 +206,11 @@ static void
 define_security(void)
 {
 	static const struct config_enum_entry modes[] = {
-		{"auto", PGRAFT_KEY_AUTO, false},
-		{"on", PGRAFT_KEY_ON, false}, {"true", PGRAFT_KEY_ON, true},
-		{"yes", PGRAFT_KEY_ON, true}, {"1", PGRAFT_KEY_ON, true},
-		{"off", PGRAFT_KEY_OFF, false}, {"false", PGRAFT_KEY_OFF, true},
-		{"no", PGRAFT_KEY_OFF, true}, {"0", PGRAFT_KEY_OFF, true},
+		{"auto", KEY_AUTO, false},
+		{"on", KEY_ON, false}, {"true", KEY_ON, true},
+		{"yes", KEY_ON, true}, {"1", KEY_ON, true},
+		{"off", KEY_OFF, false}, {"false", KEY_OFF, true},
+		{"no", KEY_OFF, true}, {"0", KEY_OFF, true},
 		{NULL, 0, false}
 	};
 
@@ -275,6 +280,30 @@ pgraft_define_settings(GucStringAssignHook assign_role)
 	MarkGUCPrefixReserved("pgraft");
 }
 
+/* What is shown of two settings is not their value. */
+static const char *
+value_of(const char *name)
+{
+	if (strcmp(name, "pgraft.replication_conninfo") == 0)
+		return pgraft_replication_conninfo;
+	if (strcmp(name, "pgraft.replication_address") == 0)
+		return pgraft_replication_address;
+	return pstrdup(GetConfigOption(name, false, false));
+}
+
+static PgraftSetting *
+list_settings(int32 *count)
+{
+	int			all_count;
+	struct config_generic **all = pgraft_all_settings(&all_count);
+	PgraftSetting *own = palloc(all_count * sizeof(PgraftSetting));
+
+	for (int i = 0; i < all_count; i++)
+		if (strncmp(all[i]->name, "pgraft.", strlen("pgraft.")) == 0 && !(all[i]->flags & GUC_CUSTOM_PLACEHOLDER))
+			own[(*count)++] = (PgraftSetting) {all[i]->name, value_of(all[i]->name)};
+	return own;
+}
+
 /*
  * Fills in all that comes from settings.  The strings belong to the settings
  * or to the current memory context: good until the next reload.
@@ -285,42 +314,11 @@ pgraft_fill_config(PgraftConfig *config)
 	memset(config, 0, sizeof(*config));
 	config->abi_version = PGRAFT_ABI_VERSION;
 	config->struct_bytes = sizeof(*config);
-	config->node_id = pgraft_node_id;
-	config->port = pgraft_port;
-	config->listen_port = pgraft_listen_port;
-	config->election_timeout_ms = pgraft_election_timeout_ms;
-	config->heartbeat_interval_ms = pgraft_heartbeat_interval_ms;
-	config->snapshot_interval_entries = snapshot_interval_entries;
-	config->max_log_entries = max_log_entries;
-	config->batch_size_entries = batch_size_entries;
-	config->max_batch_delay_ms = max_batch_delay_ms;
-	config->compaction_threshold_revisions = compaction_threshold_revisions;
-	config->max_value_size_bytes = max_value_size_kb * 1024;
-	config->cluster_id = pgraft_cluster_id;
-	config->address = pgraft_address;
-	config->listen_address = pgraft_listen_address[0] != '\0' ? pgraft_listen_address
-		: pgraft_address;
 	config->data_dir = pgraft_data_dir_path();
-	config->initial_cluster = pgraft_initial_cluster;
 	config->version = PGRAFT_VERSION;
-	config->metrics_enabled = metrics_enabled;
-	config->metrics_port = metrics_port;
-	config->metrics_address = metrics_address;
-	config->auth_enabled = pgraft_auth_enabled;
-	config->cluster_secret_file = pgraft_cluster_secret_file;
-	config->tls_enabled = pgraft_tls_enabled;
-	config->tls_cert_file = pgraft_tls_cert_file;
-	config->tls_key_file = pgraft_tls_key_file;
-	config->tls_ca_file = pgraft_tls_ca_file;
-	config->tls_ca_key_file = tls_ca_key_file;
+	config->settings = list_settings(&config->settings_count);
 	config->findings = pgraft_judge_settings(&config->findings_count);
 	config->database_dir = DataDir;
-	config->manage_replication = pgraft_manage_replication;
-	config->replication_address = pgraft_replication_address;
-	config->replication_conninfo = pgraft_replication_conninfo;
-	config->zone = zone;
-	config->failover_priority = failover_priority;
 	config->database_nonce = (const uint8_t *) GetMockAuthenticationNonce();
 	config->database_nonce_bytes = MOCK_AUTH_NONCE_LEN;
-	config->authenticate_members = authenticate_members;
 }

@@ -82,6 +82,9 @@ extern Datum pgraft_return_row(FunctionCallInfo fcinfo, Datum *values, int count
 extern Datum pgraft_return_nullable_row(FunctionCallInfo fcinfo, Datum *values, bool *nulls,
 										int count);
 extern void pgraft_store_rows(PgraftResponse *response, ReturnSetInfo *rsinfo);
+extern int64 pgraft_milliseconds_of(const Interval *interval);
+extern void pgraft_add_caller(PgraftRequest *request);
+extern void pgraft_add_arguments(PgraftRequest *request, FunctionCallInfo fcinfo);
 extern void pgraft_reject_null(FunctionCallInfo fcinfo, int arg, const char *name);
 
 /* ---- sql_status.c: names ---- */

@@ -83,9 +83,7 @@ pgraft_add_node(PG_FUNCTION_ARGS)
 	pgraft_reject_null(fcinfo, 1, "address");
 	pgraft_reject_null(fcinfo, 2, "port");
 	pgraft_request_init(&request, PGRAFT_REQ_ADD_NODE, true, "add node");
-	pgraft_add_int32(&request, PG_GETARG_INT32(0));
-	pgraft_add_text(&request, PG_GETARG_TEXT_PP(1));
-	pgraft_add_int32(&request, PG_GETARG_INT32(2));
+	pgraft_add_arguments(&request, fcinfo);
 	PG_RETURN_BOOL(change_members(&request));
 }
 
@@ -109,9 +107,7 @@ pgraft_update_node(PG_FUNCTION_ARGS)
 	pgraft_reject_null(fcinfo, 1, "address");
 	pgraft_reject_null(fcinfo, 2, "port");
 	pgraft_request_init(&request, PGRAFT_REQ_UPDATE_NODE, true, "update node");
-	pgraft_add_int32(&request, PG_GETARG_INT32(0));
-	pgraft_add_text(&request, PG_GETARG_TEXT_PP(1));
-	pgraft_add_int32(&request, PG_GETARG_INT32(2));
+	pgraft_add_arguments(&request, fcinfo);
 	PG_RETURN_BOOL(pgraft_call_bool(&request));
 }
 
@@ -122,10 +118,7 @@ pgraft_transfer_leadership(PG_FUNCTION_ARGS)
 	PgraftRequest request;
 
 	pgraft_request_init(&request, PGRAFT_REQ_TRANSFER_LEADERSHIP, true, "transfer leadership");
-	if (PG_ARGISNULL(0))
-		pgraft_add_null(&request);
-	else
-		pgraft_add_int32(&request, PG_GETARG_INT32(0));
+	pgraft_add_arguments(&request, fcinfo);
 	PG_RETURN_BOOL(pgraft_call_bool(&request));
 }
 

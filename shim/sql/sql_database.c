@@ -105,13 +105,6 @@ pgraft_get_zones(PG_FUNCTION_ARGS)
 	return pgraft_return_set(fcinfo, &request, ZONE_COLUMNS);
 }
 
-/* For the history: the role that has logged in, as in the server's log. */
-static void
-add_caller(PgraftRequest *request)
-{
-	pgraft_add_remark(request, GetUserNameFromId(GetSessionUserId(), false));
-}
-
 /* Keeps this session of a primary through a switchover; see sessions.c. */
 static void
 spare_session(int64 for_ms)
@@ -150,11 +143,8 @@ pgraft_switchover(PG_FUNCTION_ARGS)
 	volatile bool is_done = false;
 
 	pgraft_request_init(&request, PGRAFT_REQ_SWITCHOVER, true, "switch over");
-	if (PG_ARGISNULL(0))
-		pgraft_add_null(&request);
-	else
-		pgraft_add_int32(&request, PG_GETARG_INT32(0));
-	add_caller(&request);
+	pgraft_add_arguments(&request, fcinfo);
+	pgraft_add_caller(&request);
 	release_snapshot();
 	spare_session(pgraft_request_timeout_ms);
 	PG_TRY();
@@ -181,21 +171,9 @@ pgraft_failover(PG_FUNCTION_ARGS)
 				 errhint("The argument of pgraft_failover() is accept_loss, not a node id. pgraft_switchover(node) chooses the next primary, and loses nothing.")));
 	pgraft_request_init(&request, PGRAFT_REQ_FAILOVER, true, "fail over");
 	pgraft_add_bool(&request, PG_GETARG_BOOL(0));
-	add_caller(&request);
+	pgraft_add_caller(&request);
 	release_snapshot();
 	PG_RETURN_BOOL(pgraft_call_bool(&request));
-}
-
-/* Months have no fixed length, and no maintenance takes one. */
-static int64
-milliseconds_of(const Interval *interval)
-{
-	if (interval->month != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("pgraft: an interval in months or years has no exact length"),
-				 errhint("Use days, hours, minutes or seconds.")));
-	return interval->time / 1000 + (int64) interval->day * (USECS_PER_DAY / 1000);
 }
 
 Datum
@@ -205,8 +183,8 @@ pgraft_maintenance(PG_FUNCTION_ARGS)
 	int64		until_us;
 
 	pgraft_request_init(&request, PGRAFT_REQ_MAINTENANCE, true, "begin or end maintenance");
-	pgraft_add_int64(&request, PG_ARGISNULL(0) ? 0 : milliseconds_of(PG_GETARG_INTERVAL_P(0)));
-	add_caller(&request);
+	pgraft_add_int64(&request, PG_ARGISNULL(0) ? 0 : pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(0)));
+	pgraft_add_caller(&request);
 	if (!pgraft_call_nullable_int64(&request, &until_us))
 	{
 		ereport(NOTICE,
@@ -237,31 +215,16 @@ pgraft_configure_failover(PG_FUNCTION_ARGS)
 	bool		is_done;
 
 	pgraft_request_init(&request, PGRAFT_REQ_SET_FAILOVER, true, "configure failover");
-	if (PG_ARGISNULL(0))
-		pgraft_add_null(&request);
-	else
-		pgraft_add_text(&request, PG_GETARG_TEXT_PP(0));
-	if (PG_ARGISNULL(1))
-		pgraft_add_null(&request);
-	else
-		pgraft_add_int32(&request, PG_GETARG_INT32(1));
-	if (PG_ARGISNULL(2))
-		pgraft_add_null(&request);
-	else
-		pgraft_add_int64(&request, milliseconds_of(PG_GETARG_INTERVAL_P(2)));
-	if (PG_ARGISNULL(3))
-		pgraft_add_null(&request);
-	else
-		pgraft_add_int64(&request, PG_GETARG_INT64(3));
-	add_caller(&request);
+	pgraft_add_arguments(&request, fcinfo);
+	pgraft_add_caller(&request);
 	is_done = pgraft_call_bool(&request);
-	if (!PG_ARGISNULL(2) && milliseconds_of(PG_GETARG_INTERVAL_P(2)) > LONG_FAILOVER_MS)
+	if (!PG_ARGISNULL(2) && pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(2)) > LONG_FAILOVER_MS)
 		ereport(WARNING,
 				(errmsg("pgraft: a primary that fails is now replaced only after %s",
 						DatumGetCString(DirectFunctionCall1(interval_out, PG_GETARG_DATUM(2)))),
 				 errhint("Give a unit, as in '1500 ms': a number alone means seconds.")));
 	if (!PG_ARGISNULL(2))
-		report_short_permit(milliseconds_of(PG_GETARG_INTERVAL_P(2)));
+		report_short_permit(pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(2)));
 	if (!PG_ARGISNULL(3) && PG_GETARG_INT64(3) > 0 && PG_GETARG_INT64(3) < SMALL_LAG_BYTES)
 		ereport(WARNING,
 				(errmsg("pgraft: max_lag is now only %d bytes", (int) PG_GETARG_INT64(3)),

@@ -1,6 +1,6 @@
 /*
  * sql_result.c
- *	  What the SQL functions share: rows out of answers, and null arguments.
+ *	  What the SQL functions share: rows out of answers, and arguments into requests.
  *
  * Threading: the main thread of a backend.
  *
@@ -10,6 +10,7 @@
 
 #include "access/htup_details.h"
 #include "catalog/pg_type.h"
+#include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
 static Datum
@@ -117,6 +118,55 @@ pgraft_return_row(FunctionCallInfo fcinfo, Datum *values, int count)
 	if (count > (int) lengthof(nulls))
 		elog(ERROR, "pgraft: the function's declaration does not match its library");
 	return pgraft_return_nullable_row(fcinfo, values, nulls, count);
+}
+
+/* Months have no fixed length, and no maintenance takes one. */
+int64
+pgraft_milliseconds_of(const Interval *interval)
+{
+	if (interval->month != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pgraft: an interval in months or years has no exact length"),
+				 errhint("Use days, hours, minutes or seconds.")));
+	return interval->time / 1000 + (int64) interval->day * (USECS_PER_DAY / 1000);
+}
+
+/* For the history: the role that has logged in, as in the server's log. */
+void
+pgraft_add_caller(PgraftRequest *request)
+{
+	pgraft_add_remark(request, GetUserNameFromId(GetSessionUserId(), false));
+}
+
+/*
+ * All arguments of the call, by their declared types.  It reads the catalog, so the
+ * functions of the key-value store do without it.
+ */
+void
+pgraft_add_arguments(PgraftRequest *request, FunctionCallInfo fcinfo)
+{
+	Oid		   *types;
+	int			count;
+
+	(void) get_func_signature(fcinfo->flinfo->fn_oid, &types, &count);
+	for (int i = 0; i < count; i++)
+	{
+		if (PG_ARGISNULL(i))
+			pgraft_add_null(request);
+		else if (types[i] == BOOLOID)
+			pgraft_add_bool(request, PG_GETARG_BOOL(i));
+		else if (types[i] == INT4OID)
+			pgraft_add_int32(request, PG_GETARG_INT32(i));
+		else if (types[i] == INT8OID)
+			pgraft_add_int64(request, PG_GETARG_INT64(i));
+		else if (types[i] == INTERVALOID)
+			pgraft_add_int64(request, pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(i)));
+		else if (types[i] == TEXTOID)
+			pgraft_add_text(request, PG_GETARG_TEXT_PP(i));
+		else
+			elog(ERROR, "pgraft: unexpected argument type %u", types[i]);
+	}
 }
 
 /*

@@ -2,7 +2,7 @@
 // Threading: immutable. Failure: none.
 namespace PgRaft.Consensus;
 
-/// <summary>pgraft.authenticate_members; the numbers are those of the ABI.</summary>
+/// <summary>pgraft.authenticate_members.</summary>
 public enum KeyMode
 {
     /// <summary>As <see cref="On"/> in a managed cluster, unless release 1.1 has managed it.

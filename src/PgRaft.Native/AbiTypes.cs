@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 14;
+    public const uint Version = 15;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -47,6 +47,13 @@ internal struct PgraftHandshake
 }
 
 [StructLayout(LayoutKind.Sequential)]
+internal unsafe struct PgraftSetting
+{
+    public byte* Name;
+    public byte* Value;
+}
+
+[StructLayout(LayoutKind.Sequential)]
 internal unsafe struct PgraftFinding
 {
     public byte* Subject;
@@ -62,49 +69,20 @@ internal unsafe struct PgraftConfig
     public uint StructBytes;
     public ulong WorkerGeneration;
     public int WakeFd;
-    public int NodeId;
-    public int Port;
-    public int ElectionTimeoutMs;
-    public int HeartbeatIntervalMs;
-    public int SnapshotIntervalEntries;
-    public int MaxLogEntries;
-    public int BatchSizeEntries;
-    public int MaxBatchDelayMs;
-    public int CompactionThresholdRevisions;
-    public int MaxValueSizeBytes;
     public int Debug;
-    public int MetricsEnabled;
-    public int MetricsPort;
+    public int SettingsCount;
     public int FindingsCount;
-    public int AuthEnabled;
-    public int TlsEnabled;
-    public int ListenPort;
     public long QuorumSinceUs;
     public long LiveMembersSinceUs;
     public long MayActSinceUs;
-    public byte* ClusterId;
-    public byte* Address;
-    public byte* ListenAddress;
     public byte* DataDir;
-    public byte* InitialCluster;
     public byte* Version;
-    public byte* MetricsAddress;
-    public byte* ClusterSecretFile;
-    public byte* TlsCertFile;
-    public byte* TlsKeyFile;
-    public byte* TlsCaFile;
-    public byte* TlsCaKeyFile;
+    public PgraftSetting* Settings;
     public PgraftFinding* Findings;
     public ulong* Permit;
     public byte* DatabaseDir;
-    public byte* ReplicationAddress;
-    public byte* ReplicationConninfo;
-    public int ManageReplication;
-    public int FailoverPriority;
     public byte* DatabaseNonce;
-    public int DatabaseNonceBytes;
-    public int AuthenticateMembers;
-    public byte* Zone;
+    public long DatabaseNonceBytes;
 }
 
 [StructLayout(LayoutKind.Sequential)]

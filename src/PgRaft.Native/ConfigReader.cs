@@ -4,10 +4,9 @@ using System.Globalization;
 
 using PgRaft.Consensus;
 using PgRaft.Core;
-using PgRaft.Server.Database;
 using PgRaft.Server.Hosting;
-using PgRaft.Server.Http;
 using PgRaft.Server.Requests;
+using PgRaft.Server.Settings;
 
 namespace PgRaft.Native;
 
@@ -16,44 +15,27 @@ internal static unsafe class ConfigReader
     public static HostOptions Read(PgraftConfig* config)
     {
         CheckAbi(config);
-        string address = CText.Read(config->Address);
-        var options = new HostOptions
+        var options = ReadSettings(config)
+            .ToOptions(CText.Read(config->DataDir), CText.Read(config->Version));
+        return options with
         {
-            Node = new NodeOptions
-            {
-                ClusterId = CText.Read(config->ClusterId),
-                Self = new MemberAddress(config->NodeId, address, config->Port),
-                ListenAddress = CText.Read(config->ListenAddress) is { Length: > 0 } listen
-                    ? listen
-                    : address,
-                ListenPort = config->ListenPort,
-                DataDirectory = CText.Read(config->DataDir),
-                InitialCluster = MemberSyntax.ParseInitialCluster(
-                    CText.Read(config->InitialCluster), config->NodeId),
-                ElectionTimeoutMs = config->ElectionTimeoutMs,
-                HeartbeatIntervalMs = config->HeartbeatIntervalMs,
-                SecretFile = config->AuthEnabled != 0
-                    ? CText.Read(config->ClusterSecretFile)
-                    : null,
-                Database = ReadDatabase(config),
-                Version = CText.Read(config->Version),
-                Runtime = ReadRuntime(config),
-            },
-            MaxValueBytes = config->MaxValueSizeBytes,
+            Node = options.Node with { Database = ReadDatabase(config) },
             Debug = config->Debug != 0,
-            Http = new HttpOptions(
-                config->MetricsEnabled != 0,
-                CText.Read(config->MetricsAddress),
-                config->MetricsPort),
             Findings = ReadFindings(config),
             DatabaseDirectory = CText.Read(config->DatabaseDir),
-            Database = new DatabaseOptions(
-                config->ManageReplication != 0, config->FailoverPriority,
-                CText.Read(config->ReplicationAddress), CText.Read(config->ReplicationConninfo),
-                CText.Read(config->Zone)),
             Answers = ReadAnswers(config),
         };
-        return options.Checked();
+    }
+
+    public static NodeSettings ReadSettings(PgraftConfig* config)
+    {
+        var given = new Dictionary<string, string>();
+        for (int i = 0; i < config->SettingsCount; i++)
+        {
+            given[CText.Read(config->Settings[i].Name)] = CText.Read(config->Settings[i].Value);
+        }
+
+        return new NodeSettings(given);
     }
 
     public static void CheckAbi(PgraftConfig* config)
@@ -74,7 +56,7 @@ internal static unsafe class ConfigReader
         config->DatabaseNonceBytes <= 0
             ? null
             : new SharedDatabase(
-                new ReadOnlySpan<byte>(config->DatabaseNonce, config->DatabaseNonceBytes).ToArray(),
+                new Span<byte>(config->DatabaseNonce, (int)config->DatabaseNonceBytes).ToArray(),
                 Path.Combine(CText.Read(config->DatabaseDir), "pgraft_authenticates"),
                 RecordName: "database");
 
@@ -94,20 +76,4 @@ internal static unsafe class ConfigReader
 
     public static AnswerTimes ReadAnswers(PgraftConfig* config) => new(
         0, 0, config->QuorumSinceUs, config->LiveMembersSinceUs, config->MayActSinceUs);
-
-    private static RuntimeOptions ReadRuntime(PgraftConfig* config) => new()
-    {
-        SnapshotIntervalEntries = config->SnapshotIntervalEntries,
-        MaxLogEntries = config->MaxLogEntries,
-        BatchSizeEntries = config->BatchSizeEntries,
-        MaxBatchDelayMs = config->MaxBatchDelayMs,
-        CompactionThresholdRevisions = config->CompactionThresholdRevisions,
-        KeyMode = (KeyMode)config->AuthenticateMembers,
-        ManagesDatabase = config->ManageReplication != 0,
-        Tls = config->TlsEnabled != 0
-            ? new TlsFiles(
-                CText.Read(config->TlsCertFile), CText.Read(config->TlsKeyFile),
-                CText.Read(config->TlsCaFile), CText.Read(config->TlsCaKeyFile))
-            : null,
-    };
 }

@@ -28,8 +28,8 @@ internal sealed unsafe class CoreInstance
         var wake = new WakeEvent(config->WakeFd);
         _log = new LogRing(LogCapacity, wake);
         _status = new SharedStatus(
-            status, config->WorkerGeneration, config->NodeId, ConfigReader.ReadAnswers(config),
-            wake, () => _log.Dropped);
+            status, config->WorkerGeneration, ConfigReader.ReadSettings(config).NodeId,
+            ConfigReader.ReadAnswers(config), wake, () => _log.Dropped);
         if (config->Permit is not null)
         {
             Database = new DatabasePort(config->Permit, wake);

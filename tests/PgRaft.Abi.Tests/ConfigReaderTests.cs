@@ -13,35 +13,37 @@ namespace PgRaft.Abi.Tests;
 public sealed unsafe class ConfigReaderTests : IDisposable
 {
     private readonly List<nint> _texts = [];
+    private readonly Dictionary<string, string?> _settings = new()
+    {
+        ["node_id"] = "2",
+        ["port"] = "7002",
+        ["election_timeout"] = "1 s",
+        ["heartbeat_interval"] = "100ms",
+        ["max_log_entries"] = "1001",
+        ["batch_size"] = "102",
+        ["max_batch_delay"] = "13",
+        ["compaction_threshold"] = "10004",
+        ["max_value_size"] = "5",
+        ["metrics_enabled"] = "on",
+        ["metrics_port"] = "9102",
+        ["metrics_address"] = "*",
+        ["cluster_id"] = "c",
+        ["address"] = "10.0.0.2",
+        ["initial_cluster"] = "1=10.0.0.1:7001,2=10.0.0.2:7002",
+    };
+
     private PgraftConfig _config;
 
     public ConfigReaderTests() => _config = new PgraftConfig
     {
         AbiVersion = Native.Abi.Version,
         StructBytes = (uint)sizeof(PgraftConfig),
-        NodeId = 2,
-        Port = 7002,
-        ElectionTimeoutMs = 1000,
-        HeartbeatIntervalMs = 100,
-        SnapshotIntervalEntries = 10_000,
-        MaxLogEntries = 1001,
-        BatchSizeEntries = 102,
-        MaxBatchDelayMs = 13,
-        CompactionThresholdRevisions = 10_004,
-        MaxValueSizeBytes = 5000,
         Debug = 1,
-        MetricsEnabled = 1,
-        MetricsPort = 9102,
         QuorumSinceUs = 31,
         LiveMembersSinceUs = 32,
         MayActSinceUs = 33,
-        ClusterId = Text("c"),
-        Address = Text("10.0.0.2"),
-        ListenAddress = Text(string.Empty),
         DataDir = Text("/data"),
-        InitialCluster = Text("1=10.0.0.1:7001,2=10.0.0.2:7002"),
         Version = Text("1.0"),
-        MetricsAddress = Text("*"),
     };
 
     public void Dispose() => _texts.ForEach(Marshal.FreeCoTaskMem);
@@ -71,7 +73,7 @@ public sealed unsafe class ConfigReaderTests : IDisposable
             },
             options.Node.Runtime);
         Assert.Equal(
-            (1000, 100, 5000, true, 2),
+            (1000, 100, 5120, true, 2),
             (options.Node.ElectionTimeoutMs, options.Node.HeartbeatIntervalMs,
                 options.MaxValueBytes, options.Debug, options.Node.InitialCluster.Count));
     }
@@ -79,7 +81,7 @@ public sealed unsafe class ConfigReaderTests : IDisposable
     [Fact]
     public void A_listen_address_of_its_own_is_kept()
     {
-        _config.ListenAddress = Text("*");
+        _settings["listen_address"] = "*";
         Assert.Equal("*", Read().Node.ListenAddress);
     }
 
@@ -130,7 +132,7 @@ public sealed unsafe class ConfigReaderTests : IDisposable
     [Fact]
     public void A_missing_text_is_an_empty_one_and_then_refused()
     {
-        _config.ClusterId = null;
+        _settings["cluster_id"] = null;
         var error = Assert.Throws<PgraftException>(Read);
         Assert.Contains("cluster_id", error.Message, StringComparison.Ordinal);
     }
@@ -138,17 +140,25 @@ public sealed unsafe class ConfigReaderTests : IDisposable
     [Fact]
     public void A_bad_founding_list_is_refused()
     {
-        _config.InitialCluster = Text("1=10.0.0.1:7001");
+        _settings["initial_cluster"] = "1=10.0.0.1:7001";
         Assert.Equal(StatusCode.BadArgument, Assert.Throws<PgraftException>(Read).Code);
     }
 
     private Server.Hosting.HostOptions Read()
     {
-        fixed (PgraftConfig* config = &_config)
-            return ConfigReader.Read(config);
+        PgraftSetting[] settings =
+        [
+            .. _settings.Select(
+                s => new PgraftSetting { Name = Text($"pgraft.{s.Key}"), Value = Text(s.Value) }),
+        ];
+        fixed (PgraftSetting* first = settings)
+        {
+            var config = _config with { Settings = first, SettingsCount = settings.Length };
+            return ConfigReader.Read(&config);
+        }
     }
 
-    private byte* Text(string text)
+    private byte* Text(string? text)
     {
         nint copy = Marshal.StringToCoTaskMemUTF8(text);
         _texts.Add(copy);

@@ -19,6 +19,7 @@ public class LayoutTests
     private static readonly Dictionary<string, Type> Structs = new()
     {
         ["PgraftHandshake"] = typeof(PgraftHandshake),
+        ["PgraftSetting"] = typeof(PgraftSetting),
         ["PgraftFinding"] = typeof(PgraftFinding),
         ["PgraftConfig"] = typeof(PgraftConfig),
         ["PgraftStatus"] = typeof(PgraftStatus),
@@ -35,7 +36,6 @@ public class LayoutTests
         ["PgraftLogLevel"] = (typeof(AbiLogLevel), "PGRAFT_LOG_"),
         ["PgraftRequestCode"] = (typeof(RequestCode), "PGRAFT_REQ_"),
         ["PgraftOrderCode"] = (typeof(AbiOrder), "PGRAFT_ORDER_"),
-        ["PgraftKeyMode"] = (typeof(KeyMode), "PGRAFT_KEY_"),
         ["PgraftReach"] = (typeof(Reach), "PGRAFT_REACH_"),
         ["PgraftJoin"] = (typeof(JoinKind), "PGRAFT_JOIN_"),
         ["PgraftServerRole"] = (typeof(ServerRole), "PGRAFT_SERVER_"),

@@ -78,29 +78,16 @@ public sealed class UncaughtExceptionTests
 
     private static unsafe void Start(string directory, int wakeFd, PgraftStatus* status)
     {
+        PgraftSetting port = new() { Name = Text("pgraft.port"), Value = Text($"{Ports.Next()}") };
         var config = new PgraftConfig
         {
             AbiVersion = Native.Abi.Version,
             StructBytes = (uint)sizeof(PgraftConfig),
             WakeFd = wakeFd,
-            NodeId = 1,
-            Port = Ports.Next(),
-            ElectionTimeoutMs = 1000,
-            HeartbeatIntervalMs = 100,
-            SnapshotIntervalEntries = 10_000,
-            MaxLogEntries = 1000,
-            BatchSizeEntries = 100,
-            MaxBatchDelayMs = 10,
-            CompactionThresholdRevisions = 10_000,
-            MaxValueSizeBytes = 1_572_864,
-            ClusterId = Text("c"),
-            Address = Text("127.0.0.1"),
-            ListenAddress = Text(string.Empty),
+            Settings = &port,
+            SettingsCount = 1,
             DataDir = Text(Path.Combine(directory, "data")),
-            InitialCluster = Text(string.Empty),
             Version = Text("1.0"),
-            MetricsPort = 9100,
-            MetricsAddress = Text("127.0.0.1"),
         };
         CoreInstance.Start(&config, status);
     }

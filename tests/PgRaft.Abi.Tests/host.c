@@ -138,21 +138,25 @@ load(const char *path)
 	return handshake && start && reload && request_stop && next_log;
 }
 
+static char ports[2][16];
+static PgraftSetting settings[] = {
+	{"pgraft.election_timeout", "300"}, {"pgraft.batch_size", "100"},
+	{"pgraft.heartbeat_interval", "30"}, {"pgraft.cluster_id", "abi"}, {"pgraft.port", ports[0]},
+	{"pgraft.metrics_enabled", "on"}, {"pgraft.metrics_port", ports[1]}
+};
+
 static PgraftConfig
 config_for(const char *data_dir, int port)
 {
 	PgraftConfig config = {
 		.abi_version = PGRAFT_ABI_VERSION, .struct_bytes = sizeof(PgraftConfig),
-		.worker_generation = 77, .wake_fd = wake_fd, .node_id = 1, .port = port,
-		.election_timeout_ms = 300, .heartbeat_interval_ms = 30,
-		.snapshot_interval_entries = 10000, .max_log_entries = 1000,
-		.batch_size_entries = 100, .max_batch_delay_ms = 10,
-		.compaction_threshold_revisions = 10000, .max_value_size_bytes = 1536 * 1024,
-		.cluster_id = "abi", .address = "127.0.0.1", .listen_address = "127.0.0.1",
-		.data_dir = data_dir, .initial_cluster = "", .version = "1.0",
-		.metrics_enabled = 1, .metrics_port = port + 1, .metrics_address = "127.0.0.1"
+		.worker_generation = 77, .wake_fd = wake_fd,
+		.settings = settings, .settings_count = sizeof(settings) / sizeof(settings[0]),
+		.data_dir = data_dir, .version = "1.0"
 	};
 
+	snprintf(ports[0], sizeof(ports[0]), "%d", port);
+	snprintf(ports[1], sizeof(ports[1]), "%d", port + 1);
 	return config;
 }
 
@@ -208,7 +212,7 @@ run(const char *data_dir, int port)
 	PgraftConfig config = config_for(data_dir, port);
 
 	check_before_start(config);
-	config.election_timeout_ms = 10;
+	settings[0].value = "10";
 	if (getenv("PGRAFT_BAD_SETTING") != NULL)
 	{
 		check(start(&config, &status) == PGRAFT_BAD_ARGUMENT, "start with a bad setting");
@@ -216,13 +220,13 @@ run(const char *data_dir, int port)
 		check(strstr(status.error, "election_timeout") != NULL, "the setting is not named");
 		return;
 	}
-	config.election_timeout_ms = 300;
+	settings[0].value = "300";
 	check(start(&config, &status) == PGRAFT_OK, "start");
 	check(start(&config, &status) == PGRAFT_WRONG_STATE, "second start");
 	wait_for_state(PGRAFT_WORKER_WAITING);
 	check(status.worker_generation == 77 && status.node_id == 1, "worker_generation or node id");
 	check(reload(&config) == PGRAFT_OK, "reload");
-	config.batch_size_entries = 0;
+	settings[1].value = "0";
 	check(reload(&config) == PGRAFT_BAD_ARGUMENT, "reload with a bad setting");
 	check_handlers();
 	check_threads();

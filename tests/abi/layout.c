@@ -51,54 +51,28 @@ print_finding(void)
 static void
 print_config(void)
 {
+	STRUCT(PgraftSetting);
+	FIELD(PgraftSetting, name);
+	FIELD(PgraftSetting, value);
 	STRUCT(PgraftConfig);
 	FIELD(PgraftConfig, abi_version);
 	FIELD(PgraftConfig, struct_bytes);
 	FIELD(PgraftConfig, worker_generation);
 	FIELD(PgraftConfig, wake_fd);
-	FIELD(PgraftConfig, node_id);
-	FIELD(PgraftConfig, port);
-	FIELD(PgraftConfig, election_timeout_ms);
-	FIELD(PgraftConfig, heartbeat_interval_ms);
-	FIELD(PgraftConfig, snapshot_interval_entries);
-	FIELD(PgraftConfig, max_log_entries);
-	FIELD(PgraftConfig, batch_size_entries);
-	FIELD(PgraftConfig, max_batch_delay_ms);
-	FIELD(PgraftConfig, compaction_threshold_revisions);
-	FIELD(PgraftConfig, max_value_size_bytes);
 	FIELD(PgraftConfig, debug);
-	FIELD(PgraftConfig, metrics_enabled);
-	FIELD(PgraftConfig, metrics_port);
+	FIELD(PgraftConfig, settings_count);
 	FIELD(PgraftConfig, findings_count);
-	FIELD(PgraftConfig, auth_enabled);
-	FIELD(PgraftConfig, tls_enabled);
-	FIELD(PgraftConfig, listen_port);
 	FIELD(PgraftConfig, quorum_since_us);
 	FIELD(PgraftConfig, live_members_since_us);
 	FIELD(PgraftConfig, may_act_since_us);
-	FIELD(PgraftConfig, cluster_id);
-	FIELD(PgraftConfig, address);
-	FIELD(PgraftConfig, listen_address);
 	FIELD(PgraftConfig, data_dir);
-	FIELD(PgraftConfig, initial_cluster);
 	FIELD(PgraftConfig, version);
-	FIELD(PgraftConfig, metrics_address);
-	FIELD(PgraftConfig, cluster_secret_file);
-	FIELD(PgraftConfig, tls_cert_file);
-	FIELD(PgraftConfig, tls_key_file);
-	FIELD(PgraftConfig, tls_ca_file);
-	FIELD(PgraftConfig, tls_ca_key_file);
+	FIELD(PgraftConfig, settings);
 	FIELD(PgraftConfig, findings);
 	FIELD(PgraftConfig, permit);
 	FIELD(PgraftConfig, database_dir);
-	FIELD(PgraftConfig, replication_address);
-	FIELD(PgraftConfig, replication_conninfo);
-	FIELD(PgraftConfig, manage_replication);
-	FIELD(PgraftConfig, failover_priority);
 	FIELD(PgraftConfig, database_nonce);
 	FIELD(PgraftConfig, database_nonce_bytes);
-	FIELD(PgraftConfig, authenticate_members);
-	FIELD(PgraftConfig, zone);
 }
 
 static void
@@ -350,9 +324,6 @@ print_joins(void)
 	CONSTANT(PGRAFT_JOIN_FOLLOW);
 	CONSTANT(PGRAFT_JOIN_REWIND);
 	CONSTANT(PGRAFT_JOIN_CLONE);
-	CONSTANT(PGRAFT_KEY_AUTO);
-	CONSTANT(PGRAFT_KEY_ON);
-	CONSTANT(PGRAFT_KEY_OFF);
 }
 
 static void

@@ -258,14 +258,16 @@ internal sealed class NodeHost : IAsyncDisposable
         var errors = new ClusterErrors(node, watch, identity.NodeId);
         var router = new LeaderRouter(node, watch, errors);
         var proposals = new ProposalRouter(node, watch, errors, new RequestSession(_state));
-        return new RequestDispatcher(
+        var routes = new RequestRoutes(
             new ClusterRequests(node, router, errors, _settings, identity, leader),
             new LogRequests(node, _state, proposals, router, errors, _settings, heavy, identity),
             new KvRequests(node, _state, proposals, router, _settings, heavy),
             new RecoveryRequests(node, router, errors, _options.Node.ClusterId),
             new HealthRequests(node, _findings),
             new DatabaseRequests(node, leader, () => _databaseMember, router),
-            new DatabaseOrders(node, leader, () => _databaseMember, router, identity),
+            new DatabaseOrders(node, leader, () => _databaseMember, router, identity));
+        return new RequestDispatcher(
+            routes.ToHandlers(),
             _counters,
             _report.Requests,
             new MemoryBudget(LargeBuffersBytes),

@@ -50,30 +50,3 @@ internal enum RequestCode
     FailoverHistory = 51,
     Zones = 52,
 }
-
-internal static class RequestCodes
-{
-    /// <summary>Whether a request may change replicated state, or leave a file, so that an answer
-    /// that never came leaves its outcome unknown.</summary>
-    public static bool IsWrite(RequestCode code) => code is
-        RequestCode.Init or RequestCode.AddNode or RequestCode.RemoveNode or
-        RequestCode.TransferLeadership or RequestCode.UpdateNode or
-        RequestCode.LogAppend or RequestCode.KvPut or RequestCode.KvDelete or
-        RequestCode.KvCas or RequestCode.Backup or RequestCode.RecoverCluster or
-        RequestCode.Restore or RequestCode.Switchover or RequestCode.Failover or
-        RequestCode.Maintenance or RequestCode.SetFailover or RequestCode.Detach;
-
-    /// <summary>Whether a request does no more than a little work in memory before it first waits,
-    /// so that it may run on the thread that read it.</summary>
-    public static bool IsQuick(RequestCode code) => code is
-        RequestCode.LogAppend or RequestCode.KvPut or RequestCode.KvGet or RequestCode.KvDelete or
-        RequestCode.KvExists or RequestCode.KvCas or RequestCode.KvGetEntry;
-
-    /// <summary>Whether another member may pass the request on to its leader.</summary>
-    public static bool IsForwardable(RequestCode code) => code is
-        RequestCode.RemoveNode or RequestCode.LogAppend or RequestCode.KvPut or
-        RequestCode.KvDelete or RequestCode.KvCas or RequestCode.DatabaseReport or
-        RequestCode.Database or RequestCode.Switchover or RequestCode.Failover or
-        RequestCode.Maintenance or RequestCode.SetFailover or RequestCode.AddNode or
-        RequestCode.UpdateNode or RequestCode.TransferLeadership;
-}

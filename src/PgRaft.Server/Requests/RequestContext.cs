@@ -34,7 +34,7 @@ internal sealed class RequestContext(
     /// <summary>Cancelled when the time is up, the client has gone, or the node stops.</summary>
     public CancellationToken Token => limit.Token;
 
-    public bool IsWrite => RequestCodes.IsWrite(header.Code);
+    public bool IsWrite => RequestRoutes.Is(header.Code, RequestKind.Write);
 
     /// <summary>Milliseconds left, at least 1: a request that has run out is cancelled anyway.
     /// </summary>

@@ -15,13 +15,7 @@ using PgRaft.Server.Protocol;
 namespace PgRaft.Server.Requests;
 
 internal sealed class RequestDispatcher(
-    ClusterRequests cluster,
-    LogRequests log,
-    KvRequests kv,
-    RecoveryRequests recovery,
-    HealthRequests health,
-    DatabaseRequests database,
-    DatabaseOrders orders,
+    Dictionary<RequestCode, RequestHandler> handlers,
     RequestCounters counters,
     RequestMeters meters,
     MemoryBudget budget,
@@ -111,62 +105,16 @@ internal sealed class RequestDispatcher(
             throw Malformed("flags must be 0");
         }
 
-        if (context.IsForwarded && !RequestCodes.IsForwardable(context.Header.Code))
+        if (context.IsForwarded && !RequestRoutes.Is(context.Header.Code, RequestKind.Forwardable))
         {
             throw Malformed(Code(context, "cannot be forwarded"));
         }
     }
 
     private ValueTask RouteAsync(RequestContext context, ResponseBuilder response) =>
-        context.Header.Code switch
-        {
-            RequestCode.Init => cluster.InitAsync(context, response),
-            RequestCode.AddNode => cluster.AddNodeAsync(context, response),
-            RequestCode.RemoveNode => cluster.RemoveNodeAsync(context, response),
-            RequestCode.GetNodes => cluster.GetNodesAsync(context, response),
-            RequestCode.Test => cluster.TestAsync(context, response),
-            RequestCode.SetDebug => cluster.SetDebugAsync(context, response),
-            RequestCode.TransferLeadership => cluster.TransferAsync(context, response),
-            RequestCode.UpdateNode => cluster.UpdateNodeAsync(context, response),
-            RequestCode.LogAppend => log.AppendAsync(context, response),
-            RequestCode.LogWaitCommit => log.WaitCommitAsync(context, response),
-            RequestCode.LogWaitApply => log.WaitApplyAsync(context, response),
-            RequestCode.LogGetEntry => log.GetEntryAsync(context, response),
-            RequestCode.LogGetStats => log.GetStatsAsync(context, response),
-            RequestCode.LogGetReplication => log.GetReplicationAsync(context, response),
-            RequestCode.LogSync => log.SyncAsync(context, response),
-            RequestCode.EndpointStatus => log.EndpointStatusAsync(context, response),
-            RequestCode.History => cluster.GetHistoryAsync(context, response),
-            RequestCode.KvPut => kv.PutAsync(context, response),
-            RequestCode.KvGet => kv.GetAsync(context, response),
-            RequestCode.KvDelete => kv.DeleteAsync(context, response),
-            RequestCode.KvExists => kv.ExistsAsync(context, response),
-            RequestCode.KvListKeys => kv.ListKeysAsync(context, response),
-            RequestCode.KvGetStats => kv.GetStatsAsync(context, response),
-            RequestCode.KvCas => kv.CompareAndSetAsync(context, response),
-            RequestCode.KvGetEntry => kv.GetEntryAsync(context, response),
-            RequestCode.Snapshot => recovery.SnapshotAsync(context, response),
-            RequestCode.Backup => recovery.BackupAsync(context, response),
-            RequestCode.RecoverCluster => recovery.RecoverAsync(context, response),
-            RequestCode.Restore => recovery.RestoreAsync(context, response),
-            RequestCode.BackupInfo => recovery.BackupInfoAsync(context, response),
-            RequestCode.Health => health.GetHealthAsync(context, response),
-            RequestCode.Findings => health.GetFindingsAsync(context, response),
-            RequestCode.DatabaseReport => database.ReportAsync(context, response),
-            RequestCode.Database => database.GetAsync(context, response),
-            RequestCode.Switchover => orders.SwitchOverAsync(context, response),
-            RequestCode.Failover => orders.FailOverAsync(context, response),
-            RequestCode.Maintenance => orders.PauseAsync(context, response),
-            RequestCode.SetFailover => orders.ConfigureAsync(context, response),
-            RequestCode.Detach => orders.DetachAsync(context, response),
-            RequestCode.GetFailover => database.GetFailoverAsync(context, response),
-            RequestCode.Upstreams => database.GetUpstreamsAsync(context, response),
-            RequestCode.UpstreamResults => database.TakeResultsAsync(context, response),
-            RequestCode.DatabaseStatus => database.GetStatusAsync(context, response),
-            RequestCode.FailoverHistory => database.GetHistoryAsync(context, response),
-            RequestCode.Zones => database.GetZonesAsync(context, response),
-            _ => throw Malformed(Code(context, "is unknown")),
-        };
+        handlers.TryGetValue(context.Header.Code, out var handler)
+            ? handler(context, response)
+            : throw Malformed(Code(context, "is unknown"));
 
     private PgraftException ErrorFor(RequestContext context, Exception exception)
     {

@@ -93,5 +93,6 @@ internal sealed class RequestConnection(
     }
 
     private static bool IsQuick(ReadOnlySpan<byte> body) =>
-        body.Length <= MostQuickBytes && RequestCodes.IsQuick(RequestHeader.Read(body).Code);
+        body.Length <= MostQuickBytes
+        && RequestRoutes.Is(RequestHeader.Read(body).Code, RequestKind.Quick);
 }

@@ -35,7 +35,7 @@ public class BoundsTests
         var meters = new RequestMeters();
         var budget = new MemoryBudget(Wire.MaxFrameBytes);
         var dispatcher = new RequestDispatcher(
-            null!, null!, null!, null!, null!, null!, null!, new RequestCounters(0), meters,
+            [], new RequestCounters(0), meters,
             budget, NullLogger.Instance, TestContext.Current.CancellationToken);
         using var response = new ResponseBuilder(budget);
         byte[] frame = new byte[Wire.LengthBytes + Wire.HeaderBytes];

@@ -25,7 +25,7 @@ public class IdleConnectionTests
 
         // Refused at once: it is the frame that is large.
         var dispatcher = new RequestDispatcher(
-            null!, null!, null!, null!, null!, null!, null!, new RequestCounters(0),
+            [], new RequestCounters(0),
             new RequestMeters(), budget, NullLogger.Instance, token);
         using var listener = new TcpListener(System.Net.IPAddress.Loopback, 0);
         listener.Start();
