@@ -194,7 +194,7 @@ program: $(PROGRAM) ## build the program pgraft (NativeAOT)
 
 # Without a .NET SDK, root can install what somebody else has built.
 $(CORE): $(CORE_SOURCES)
-$(PROGRAM): $(call sources_in,$(TOP)/src/PgRaft.Cli $(TOP)/src/Directory.Build.props)
+$(PROGRAM): $(call sources_in,$(TOP)/src) | $(CORE)
 $(CORE) $(PROGRAM):
 	@$(need_dotnet)
 	@$(OWNER) check

@@ -53,10 +53,10 @@ project_references()
     sed -n 's/.*<ProjectReference Include="[^"]*[\/\\]\(PgRaft\.[A-Za-z]*\)\.csproj".*/\1/p' "$1"
 }
 
-# References point one way: Native, Server, Consensus, Core.  The program has none: it speaks SQL.
+# References point one way: Native and Cli, Server, Consensus, Core.
 check_layering()
 {
-    local -A rank=([PgRaft.Cli]=1 [PgRaft.Core]=1 [PgRaft.Consensus]=2 [PgRaft.Server]=3 [PgRaft.Native]=4)
+    local -A rank=([PgRaft.Core]=1 [PgRaft.Consensus]=2 [PgRaft.Server]=3 [PgRaft.Cli]=4 [PgRaft.Native]=4)
     local file name reference bad=0
     while read -r file; do
         name=$(basename "$file" .csproj)

@@ -4,6 +4,7 @@ using System.ComponentModel;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using Npgsql;
+using PgRaft.Core;
 
 namespace PgRaft.Cli;
 
@@ -27,6 +28,7 @@ internal sealed class CommandException(
         {
             SqlState = sql.SqlState,
         },
+        PgraftException core => new(ExitCode.Failed, core.Message, core.Hint, core.Detail),
         NpgsqlException => new(
             ExitCode.Unfinished, "the server did not answer, and the outcome is unknown",
             "Look at \"pgraft status\".", error.GetBaseException().Message),

@@ -5,6 +5,7 @@ using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
 using PgRaft.Cli.Setup;
+using PgRaft.Cli.Witness;
 using static PgRaft.Cli.Input.Options;
 
 namespace PgRaft.Cli;
@@ -56,11 +57,13 @@ internal sealed class Verbs(Output output)
             "token --ttl 10m", "token --revoke 3fa9c1d2"),
         Verb(
             "join", "Copy the database to this host, and add it as a standby.",
-            [Contact, TokenText, TokenFile, .. OfMember, Port, Replace],
-            g => new Join(SetupOptions.Of(g), Server(g), output).Run(
-                Endpoint.Parse(g.GetRequiredValue(Contact)),
-                () => JoinToken.Read(g.GetValue(TokenText), g.GetValue(TokenFile))),
-            "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B"),
+            [Contact, TokenText, TokenFile, .. OfMember, Port, Replace, AsWitness], JoinCluster,
+            "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B",
+            "join 10.0.1.11 --token TOKEN --witness"),
+        Verb(
+            "witness", "Run the witness that \"join --witness\" has set up, until it is stopped.",
+            [], g => new WitnessService(WitnessUnit.Find(g.GetValue(DataDirectory))).Run(),
+            "witness -D /var/lib/pgraft-witness"),
         Verb(
             "reinit", "Copy the database to this standby again. Its old data is set aside.",
             [Yes, StallLimit], g => new Reinit(SetupOptions.Of(g), Server(g), output).Run(),
@@ -115,6 +118,18 @@ internal sealed class Verbs(Output output)
             g => new Orders(Cluster(g), output).Remove(g.GetRequiredValue(Node), g.GetValue(Yes)),
             "remove 3", "remove 10.0.1.13"),
     ];
+
+    private ExitCode JoinCluster(ParseResult given)
+    {
+        JoinToken Token() => JoinToken.Read(given.GetValue(TokenText), given.GetValue(TokenFile));
+
+        var options = SetupOptions.Of(given);
+        var contact = Endpoint.Parse(given.GetRequiredValue(Contact));
+        return given.GetValue(AsWitness)
+            ? new WitnessJoin(options, WitnessUnit.Prepare(given.GetValue(DataDirectory)), output)
+                .Run(contact, Token())
+            : new Join(options, Server(given), output).Run(contact, Token);
+    }
 
     private static ExitCode Token(ParseResult given, Tokens tokens) =>
         given.GetValue(Revoke) is { } id ? tokens.Revoke(id)

@@ -14,7 +14,7 @@ internal sealed record ChaosOptions
         "PgRaft.Chaos [--seconds N] [--seed N] [--nodes N] [--faults KIND,...] "
         + "[--database async|sync|strict] [--pauses N] [--host-losses N] [--busy SECONDS] "
         + "[--secure] [--keep-history] "
-        + "[--stale-reads] [--blind-swaps] [--archive-hole] [--output DIRECTORY]";
+        + "[--witness] [--stale-reads] [--blind-swaps] [--archive-hole] [--output DIRECTORY]";
 
     /// <summary>How long faults are injected, founding and final checks not counted.</summary>
     public int Seconds { get; init; } = 60;
@@ -32,6 +32,9 @@ internal sealed record ChaosOptions
     /// <summary>A negative control: reads ask the member's own state, or a database without its
     /// permit, and are recorded as if they had asked the cluster.</summary>
     public bool StaleReads { get; init; }
+
+    /// <summary>The last node of a database has no server.</summary>
+    public bool HasWitness { get; init; }
 
     /// <summary>Another one: swaps do not compare and are recorded as if they had.</summary>
     public bool BlindSwaps { get; init; }
@@ -83,7 +86,8 @@ internal sealed record ChaosOptions
             string stale = StaleReads ? " --stale-reads" : "";
             string blind = BlindSwaps ? " --blind-swaps" : "";
             string hole = ArchiveHole ? " --archive-hole" : "";
-            string all = $"{faults}{database}{secure}{stale}{blind}{hole}".Trim();
+            string witness = HasWitness ? " --witness" : "";
+            string all = $"{faults}{database}{witness}{secure}{stale}{blind}{hole}".Trim();
             return all.Length == 0 ? "" : $" OPTIONS='{all}'";
         }
     }
@@ -117,6 +121,7 @@ internal sealed record ChaosOptions
         {
             "--secure" => this with { Secure = true },
             "--keep-history" => this with { KeepHistory = true },
+            "--witness" => this with { HasWitness = true },
             "--stale-reads" => this with { StaleReads = true },
             "--blind-swaps" => this with { BlindSwaps = true },
             "--archive-hole" => this with { ArchiveHole = true },

@@ -47,7 +47,7 @@ internal static class ServerProcesses
             .Where(path => int.TryParse(Path.GetFileName(path), out _)
                 && WorkingDirectory(path)?.StartsWith(directory + '/', StringComparison.Ordinal)
                     == true
-                && ReadOrNull($"{path}/comm") == "postgres\n")
+                && ReadOrNull($"{path}/comm") is "postgres\n" or "pgraft\n")
             .Select(path => int.Parse(Path.GetFileName(path), CultureInfo.InvariantCulture))];
     }
 

@@ -20,7 +20,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         using var session = cluster.Open();
         var result = session.Row("SELECT state, takes_writes, reason FROM pgraft.database");
         JsonNode[] findings =
-            [.. cluster.Members(session).SelectMany(m => FindingsOf(m!, session))];
+            [.. ServersOf(session).SelectMany(m => FindingsOf(m!, session))];
         result["findings"] = new JsonArray(findings);
         var lines = findings
             .GroupBy(f => $"{f["severity"]}: {f["name"]}: {f["finding"]}\n  {f["advice"]}")
@@ -58,7 +58,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
     public ExitCode ConnectionUri(string database, bool prefersStandby)
     {
         using var session = cluster.Open();
-        var hosts = cluster.Members(session).Select(
+        var hosts = ServersOf(session).Select(
             m => Endpoint.OfMember((string?)m!["address"]) ?? throw new CommandException(
                 ExitCode.Unavailable, $"the address of node {m["node_id"]} is not known",
                 "Start or remove it: clients would not find it if it became the primary."));
@@ -68,6 +68,9 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         output.Result(new JsonObject { ["uri"] = uri }, uri);
         return ExitCode.Done;
     }
+
+    private IEnumerable<JsonNode?> ServersOf(Session session) =>
+        cluster.Members(session).Where(m => (string?)m!["role"] != "witness");
 
     private IEnumerable<JsonNode> FindingsOf(JsonNode member, Session asked)
     {

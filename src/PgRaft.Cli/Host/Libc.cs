@@ -36,6 +36,14 @@ internal static class Libc
 
     public static void ActAs(uint userId) => Check(seteuid(userId), $"act as user {userId}");
 
+    /// <summary>With no way back to root.</summary>
+    public static void Remain(User user)
+    {
+        ActAs(0);
+        Check(setgid(user.GroupId), $"take the group of {user.Name}");
+        Check(setuid(user.Id), $"become {user.Name}");
+    }
+
     public static void GiveTo(string path, User user) =>
         Check(lchown(Text(path), user.Id, user.GroupId), $"give \"{path}\" to {user.Name}");
 
@@ -103,6 +111,12 @@ internal static class Libc
 
     [DllImport("libc", SetLastError = true)]
     private static extern int seteuid(uint id);
+
+    [DllImport("libc", SetLastError = true)]
+    private static extern int setgid(uint id);
+
+    [DllImport("libc", SetLastError = true)]
+    private static extern int setuid(uint id);
 
     [DllImport("libc", SetLastError = true)]
     private static extern int lchown(byte[] path, uint user, uint group);

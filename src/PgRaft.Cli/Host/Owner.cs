@@ -14,11 +14,12 @@ internal static class Owner
 
     /// <param name="dataDirectory">Without links.</param>
     /// <param name="isNamed">By the caller, and not by a link or a file of the owner's.</param>
-    public static void Become(string dataDirectory, bool isNamed)
+    /// <param name="usual">The user of a directory that has none yet.</param>
+    public static void Become(string dataDirectory, bool isNamed, string usual = "postgres")
     {
         string nearest = Files.NearestExisting(dataDirectory);
         uint id = Libc.Stat(nearest).UserId;
-        var user = id == 0 ? Libc.FindUser("postgres") : Libc.FindUser(id);
+        var user = id == 0 ? Libc.FindUser(usual) : Libc.FindUser(id);
         if (Environment.IsPrivilegedProcess)
         {
             Assumed = user ?? throw new CommandException(

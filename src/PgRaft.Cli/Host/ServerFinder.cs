@@ -10,6 +10,13 @@ internal static partial class ServerFinder
     public static LocalServer Find(string? given)
     {
         given ??= Environment.GetEnvironmentVariable("PGDATA");
+        if (File.Exists($"{given}/witness.conf"))
+        {
+            throw new CommandException(
+                ExitCode.Usage, "this is a witness, which cannot log in to the database",
+                "Run this on a server's host, or name a server's data directory with -D.");
+        }
+
         var server = string.IsNullOrEmpty(given) ? TheOnly() : At(Libc.RealPath(given));
         if (server.Data == "/" || server.Data.Any(char.IsControl))
         {

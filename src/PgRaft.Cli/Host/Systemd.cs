@@ -6,7 +6,7 @@ internal static class Systemd
 {
     private const string Variable = "PGDATA=";
 
-    private static bool IsRunning => Directory.Exists("/run/systemd/system");
+    public static bool IsRunning => Directory.Exists("/run/systemd/system");
 
     public static (string Unit, string Data)[] Servers() => IsRunning
         ?

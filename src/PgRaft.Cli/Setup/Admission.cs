@@ -115,7 +115,7 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
                 ?? throw new CommandException(ExitCode.Failed, $"node {nodeId} was removed");
 
             // The leader's last report may be of the server as it was before its copy.
-            bool takesPart = (string?)own["role"] == "primary"
+            bool takesPart = (string?)own["role"] is "primary" or "witness"
                 || (own["lag_seconds"] is not null && primary.IsTrue(Streams, $"pgraft_{nodeId}_"));
             if (own["note"] is not null || !takesPart)
             {

@@ -12,6 +12,29 @@ internal static partial class ConfigText
     public static string Line(string name, string value) =>
         $"{name} = '{value.Replace(@"\", @"\\").Replace("'", "''").Replace("\n", @"\n")}'\n";
 
+    /// <summary>The settings of a file that includes no other; the last of a name counts.</summary>
+    public static Dictionary<string, string> Parse(string text, string file)
+    {
+        var settings = new Dictionary<string, string>();
+        foreach (var (index, line) in text.TrimStart('\uFEFF').Split('\n').Index())
+        {
+            if (Assignment().Match(line) is { Success: true, Groups: [_, var name, var value] })
+            {
+                settings[name.Value.ToLowerInvariant()] = value.Value is ['\'', .. var quoted, _]
+                    ? quoted.Replace("''", "'").Replace(@"\\", @"\")
+                    : value.Value;
+            }
+            else if (line.Trim() is not ("" or ['#', ..]))
+            {
+                throw new CommandException(
+                    ExitCode.Failed, $"line {index + 1} of \"{file}\" is not a setting",
+                    "Write it as name = 'value', and save the file in UTF-8.");
+            }
+        }
+
+        return settings;
+    }
+
     public static string Append(string text, string lines) =>
         text is "" or [.., '\n'] ? text + lines : $"{text}\n{lines}";
 
@@ -70,6 +93,9 @@ internal static partial class ConfigText
 
     [GeneratedRegex(@"^[ \t]*([A-Za-z0-9_.]*).*\n?", RegexOptions.Multiline)]
     private static partial Regex SettingLine();
+
+    [GeneratedRegex(@"^\s*([A-Za-z0-9_.]+)[\s=]+('(?:[^']|'')*'|[^\s#'=]+)\s*(?:#.*)?$")]
+    private static partial Regex Assignment();
 
     [GeneratedRegex(@"^# BEGIN pgraft[ \t\r]*\n(.*\n)*?# END pgraft.*\n?", RegexOptions.Multiline)]
     private static partial Regex Block();

@@ -97,7 +97,7 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         }
     }
 
-    private static void RequireNewPlace(Session primary, Member member)
+    public static void RequireNewPlace(Session primary, Member member)
     {
         if (Admission.NodeAt(primary, member) is { } id)
         {

@@ -78,7 +78,8 @@ internal sealed class Reinit(SetupOptions options, LocalServer server, Output ou
             """
             SELECT count(*) FILTER (WHERE node_id = $1::integer) = 0 AS is_removed,
                 bool_or(node_id = $1::integer AND role = 'primary') AS is_primary,
-                count(*) FILTER (WHERE node_id <> $1::integer AND role <> 'unknown') * 2 > count(*)
+                count(*) FILTER (WHERE node_id <> $1::integer AND role <> 'unknown'
+                        AND (role <> 'witness' OR note IS NULL)) * 2 > count(*)
                     AND (count(*) FILTER (WHERE node_id <> $1::integer AND lag IS NOT NULL)
                             >= (SELECT CASE mode WHEN 'strict' THEN standbys ELSE 0 END
                                 FROM pgraft.failover)

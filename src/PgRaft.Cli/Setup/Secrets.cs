@@ -73,7 +73,11 @@ internal sealed class Secrets(LocalServer server)
     public void Take(Enrollment enrollment, Member member)
     {
         Keep(Secret, () => enrollment.Secret);
-        Keep(Password, () => enrollment.Passfile);
+        if (!server.IsWitness)
+        {
+            Keep(Password, () => enrollment.Passfile);
+        }
+
         Keep(Authority, () => enrollment.Authority);
         if (member.CertificateFile is null)
         {

@@ -21,9 +21,16 @@ internal sealed class SetupLock : IDisposable
     {
         _server = server;
         Files.CreateDirectory(server.Home);
+        _file = TryLock($"{server.Home}/lock") ?? throw new CommandException(
+            ExitCode.Refused, "another pgraft is setting this server up", "Wait for its end.");
+    }
+
+    /// <summary>Null if another process has the file.</summary>
+    public static FileStream? TryLock(string path)
+    {
         try
         {
-            _file = new($"{server.Home}/lock", new FileStreamOptions
+            return new(path, new FileStreamOptions
             {
                 Mode = FileMode.OpenOrCreate,
                 Access = FileAccess.Write,
@@ -33,8 +40,7 @@ internal sealed class SetupLock : IDisposable
         }
         catch (IOException e) when (e.HResult == WouldBlock)
         {
-            throw new CommandException(
-                ExitCode.Refused, "another pgraft is setting this server up", "Wait for its end.");
+            return null;
         }
     }
 

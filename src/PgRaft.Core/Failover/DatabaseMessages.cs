@@ -145,6 +145,9 @@ public sealed record DatabaseReport
 
     /// <summary>See <see cref="ServerState.ApiUrl"/>.</summary>
     public string? ApiUrl { get; init; }
+
+    /// <summary>It has no server, and only votes.</summary>
+    public bool IsWitness { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in

@@ -4,6 +4,7 @@
 //   u8 2 | u8 flags: 1 automatic standbys, 2 failover_after is chosen      rules
 //   u8 3 | u8 count | (u16 node_id | text zone)…                           zones
 //   u8 4 | i64 open_event | u8 count | event…                              history
+//   u8 5 | u8 count | u16 node_id…                                         witnesses
 //   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
 //          | u64 to_lsn | i64 pause_ms (-1 = not known) | text cause | text ordered_by
 //   text   u8 bytes | UTF-8
@@ -19,6 +20,7 @@ internal static class FailoverSections
     private const byte Rules = 2;
     private const byte Zones = 3;
     private const byte Events = 4;
+    private const byte Witnesses = 5;
     private const byte AutomaticStandbys = 1;
     private const byte ChosenFailoverAfter = 2;
 
@@ -51,6 +53,12 @@ internal static class FailoverSections
             bytes.Int64(state.OpenEvent);
             WriteAll(bytes, state.Events, Write);
         }
+
+        if (state.Witnesses.Count > 0)
+        {
+            bytes.Byte(Witnesses);
+            WriteAll(bytes, state.Witnesses, (b, id) => b.UInt16(id));
+        }
     }
 
     public static FailoverState Read(ref ByteReader reader, FailoverState state)
@@ -69,6 +77,7 @@ internal static class FailoverSections
             Zones = zones,
             OpenEvent = hasEvents ? reader.Int64(0) : 0,
             Events = hasEvents ? ReadAll(ref reader, FailoverState.MostEvents, ReadEvent) : [],
+            Witnesses = reader.Skips(Witnesses) ? ReadAll(ref reader, byte.MaxValue, ReadId) : [],
         };
     }
 
@@ -93,6 +102,8 @@ internal static class FailoverSections
 
         return all;
     }
+
+    private static int ReadId(ref ByteReader reader) => reader.UInt16(Limits.MinNodeId);
 
     private static void Write(ByteWriter bytes, Resumption resumption)
     {

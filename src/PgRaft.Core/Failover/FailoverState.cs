@@ -125,6 +125,9 @@ public sealed record FailoverState
     /// <summary>Of the members that have one, by node id.</summary>
     public IReadOnlyList<MemberZone> Zones { get; init; } = [];
 
+    /// <summary>Node ids of the members without a server, in ascending order.</summary>
+    public IReadOnlyList<int> Witnesses { get; init; } = [];
+
     /// <summary>The last ones, oldest first.</summary>
     public IReadOnlyList<FailoverEvent> Events { get; init; } = [];
 
@@ -140,7 +143,8 @@ public sealed record FailoverState
 
     /// <summary>As many standbys as members may fail: one of them is left with each commit.
     /// </summary>
-    public static int StandbysFor(int members) => Math.Max(1, (members - 1) / 2);
+    public static int StandbysFor(int members, int witnesses = 0) =>
+        Math.Max(1, Math.Min((members - 1) / 2, members - witnesses - 1));
 
     /// <summary>Null if a member has none.</summary>
     public string? ZoneOf(int nodeId)

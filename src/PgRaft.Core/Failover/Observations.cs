@@ -25,7 +25,7 @@ public sealed record MemberObservation
     /// or it cannot be now.</summary>
     public int Priority { get; init; } = 1;
 
-    /// <summary>Its last report; null = none, or it is a witness, which has no database.</summary>
+    /// <summary>Its last report; null = none.</summary>
     public ServerReport? Report { get; init; }
 
     /// <summary>The epoch in whose primary's stream it is; 0 = in none.</summary>
@@ -107,7 +107,7 @@ public sealed record PrimaryObservation(
 /// <param name="NowMs">Its clock.</param>
 /// <param name="PermitsEndMs">When the last permit ends that may exist: of those that it has
 /// granted itself, and of those that another leader may have granted before its election.</param>
-/// <param name="Members">All members.</param>
+/// <param name="Members">All that have a server.</param>
 /// <param name="Primary">The running epoch's; null = not heard yet.</param>
 /// <param name="ReportDeadlineMs">Until then it waits for the reports of all that it hears.</param>
 /// <param name="IsPaused">An operator works on the servers: a silent primary stays.</param>
@@ -120,6 +120,9 @@ public sealed record LeaderObservations(
     /// <summary>Whether a member of release 1.1 may lead next. It would register a primary without
     /// regard to permits.</summary>
     public bool HasOldMembers { get; init; }
+
+    /// <summary>The other members. They count for the majority, and for nothing else.</summary>
+    public IReadOnlyList<MemberObservation> Witnesses { get; init; } = [];
 
     /// <summary>Whether a member has not been silent for too long.</summary>
     public bool Hears(FailoverState state, MemberObservation member) =>

@@ -73,7 +73,9 @@ internal sealed record DatabaseView(
 
     /// <summary>A member's row when no leader tells of it: only the own server is known.</summary>
     public DatabaseRow LocalRowOf(int nodeId, string reason) => nodeId != SelfId
-        ? new DatabaseRow(nodeId, "unknown", null, null, null, null, null, reason)
+        ? new DatabaseRow(
+            nodeId, State.Witnesses.Contains(nodeId) ? "witness" : "unknown",
+            null, null, null, null, null, reason)
         : new DatabaseRow(
             nodeId,
             Role == ServerRole.Primary && !IsPrimary

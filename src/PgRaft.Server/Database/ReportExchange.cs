@@ -66,7 +66,7 @@ internal static class ReportExchange
             return report with
             {
                 Host = isHost ? host : "",
-                Note = isHost
+                Note = isHost || report.IsWitness
                     ? OneLine(report.Note)
                     : "its \"pgraft.replication_address\" is not a host name or an IP address",
                 Problem = OneLine(report.Problem),

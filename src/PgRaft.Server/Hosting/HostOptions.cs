@@ -24,6 +24,9 @@ internal sealed record HostOptions
 
     public required bool Debug { get; init; }
 
+    /// <summary>It is a member of a managed database, and has no server.</summary>
+    public bool IsWitness { get; init; }
+
     public HttpOptions Http { get; init; } = HttpOptions.Off;
 
     /// <summary>What the shim has to say of the settings.</summary>

@@ -52,6 +52,7 @@ internal sealed class NodeHost : IAsyncDisposable
     private DatabaseLeader? _databaseLeader;
     private DatabaseMember? _databaseMember;
     private Task? _httpStop;
+    private Task _witnessing = Task.CompletedTask;
     private Task _watchingFailure = Task.CompletedTask;
 
     public NodeHost(
@@ -241,6 +242,12 @@ internal sealed class NodeHost : IAsyncDisposable
             _databaseMember = member;
             _report.Attach(member);
         }
+        else if (_options.IsWitness)
+        {
+            _witnessing = new WitnessReports(
+                _options.Node.Self.NodeId, leader, () => _latest.Database, _logger)
+                .RunAsync(_stopping.Token);
+        }
     }
 
     // With _reloading held.
@@ -337,6 +344,7 @@ internal sealed class NodeHost : IAsyncDisposable
         _report.Detach();
         _server = null;
         await AttemptAsync(_databaseMember?.DisposeAsync().AsTask()).ConfigureAwait(false);
+        await AttemptAsync(_witnessing).ConfigureAwait(false);
         await AttemptAsync(_databaseLeader?.DisposeAsync().AsTask()).ConfigureAwait(false);
         _databaseMember = null;
         _databaseLeader = null;

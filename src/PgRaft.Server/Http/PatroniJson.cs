@@ -119,7 +119,7 @@ internal static class PatroniJson
     {
         json.WriteStartObject();
         json.WriteStartArray("members");
-        foreach (var row in database.Members)
+        foreach (var row in database.Members.Where(m => m.Role != "witness"))
         {
             WriteMember(json, row);
         }

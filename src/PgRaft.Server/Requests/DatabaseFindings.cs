@@ -26,7 +26,8 @@ internal static class DatabaseFindings
 
     private static Finding? Standbys(FailoverState state, int members) =>
         state.Mode != SyncMode.Async && !state.AreStandbysAutomatic
-        && FailoverState.StandbysFor(members) is var wanted && state.NeededStandbys < wanted
+        && FailoverState.StandbysFor(members, state.Witnesses.Count) is var wanted
+        && state.NeededStandbys < wanted
             ? new(
                 "standbys", $"{state.NeededStandbys}", "warning",
                 $"{members} members tolerate {wanted} failures, but the database does not: after "

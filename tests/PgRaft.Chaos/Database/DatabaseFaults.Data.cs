@@ -135,7 +135,8 @@ internal sealed partial class DatabaseFaults
 
     // A line begins with its time.
     private string? LastLogged(string text) => cluster.Servers.Servers
-        .Select(s => File.ReadLines(s.LogFile)
+        .Select(s => s.LogFile).Append(Witness?.LogFile).OfType<string>()
+        .Select(file => File.ReadLines(file)
             .LastOrDefault(line => line.Contains(text, StringComparison.Ordinal)))
         .Max(StringComparer.Ordinal);
 

@@ -138,7 +138,11 @@ internal sealed partial class DatabaseFaults
             try
             {
                 await using var connection = await server.OpenAsync();
-                if (await connection.ScalarAsync<bool>("SELECT pgraft_is_leader()"))
+
+                // A witness that leads gets the call from any member.
+                if (await connection.ScalarAsync<bool>(
+                    "SELECT pgraft_is_leader() OR pgraft_get_leader() > $1",
+                    cluster.Servers.Servers.Count))
                 {
                     await connection.ExecuteAsync("SELECT pgraft_log_sync_with_leader()");
                     return await connection.ScalarAsync<bool>(sql, arguments);

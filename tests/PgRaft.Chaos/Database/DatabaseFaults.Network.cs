@@ -79,8 +79,10 @@ internal sealed partial class DatabaseFaults
 
     private async Task DisturbAsync(Func<TestServer, int> portOf, Func<Links, Task> disturb)
     {
+        IPEndPoint[] witness =
+            Witness is null ? [] : [new(IPAddress.Parse(Witness.Place.Address), Witness.Port)];
         var links = new Links(network!, [.. cluster.Servers.Servers.Select(
-            s => new IPEndPoint(IPAddress.Parse(s.Place.Address), portOf(s)))]);
+            s => new IPEndPoint(IPAddress.Parse(s.Place.Address), portOf(s))), .. witness]);
         await disturb(links);
         if (await links.MissingRulesAsync() is { Count: > 0 } missing)
         {

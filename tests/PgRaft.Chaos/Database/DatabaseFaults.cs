@@ -59,6 +59,9 @@ internal sealed partial class DatabaseFaults(
         ("restored-copy", (f, s) => f.StartCopyAsync(s)),
         ("worker-stays-down", (f, s) => f.KeepWorkerDownAsync(s)),
         ("worker-stays-frozen", (f, s) => f.FreezeAsync([s.WorkerPid], f.OutlastFailoverAsync)),
+        ("kill-witness", (f, _) => f.EndWitnessAsync("-KILL")),
+        ("stop-witness", (f, _) => f.EndWitnessAsync("-TERM")),
+        ("freeze-witness", (f, _) => f.FreezeAsync([f.Witness!.Pid])),
     ];
 
     // Of a failover, by what a standby that lives sees of it.
@@ -78,6 +81,8 @@ internal sealed partial class DatabaseFaults(
     private bool _hadNoEffect;
 
     public static IReadOnlyList<string> Kinds { get; } = [.. All.Select(f => f.Name)];
+
+    public WitnessNode? Witness { get; init; }
 
     /// <summary>How often each was injected.</summary>
     public string Counts => string.Join(", ", _counts.Select(c => $"{c.Key} {c.Value}"));
@@ -111,6 +116,7 @@ internal sealed partial class DatabaseFaults(
     private bool IsPossible(string kind) => kind switch
     {
         "hang-disk" or "hang-wal-disk" => disks.All(d => d is not null),
+        "kill-witness" or "stop-witness" or "freeze-witness" => Witness is not null,
         "fill-disk" => walDisks.All(d => d is not null),
         "cut-off" or "slow-replication" => network is not null,
         _ => network is not null || !FaultCatalog.NetworkKinds.Contains(kind),
@@ -130,6 +136,13 @@ internal sealed partial class DatabaseFaults(
         await server.KillAsync();
         await PauseAsync();
         await StartAsync(server);
+    }
+
+    private async Task EndWitnessAsync(string signal)
+    {
+        await Witness!.EndAsync(signal);
+        await PauseAsync();
+        await Witness.StartAsync();
     }
 
     private async Task KillPostmasterAsync(TestServer server)

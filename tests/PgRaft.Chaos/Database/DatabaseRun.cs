@@ -48,23 +48,30 @@ internal sealed class DatabaseRun(
         var walDisks = await Task.WhenAll(
             Enumerable.Range(0, options.Nodes).Select(_ => SmallDisk.TryMountAsync(WalDiskSize)));
         await using var archive = await WalArchive.CreateAsync();
+        using var witness = !options.HasWitness ? null : await WitnessNode.CreateAsync(
+            options.Nodes, network?.PlaceOf(options.Nodes - 1) ?? ServerPlace.Loopback);
         await using var cluster = await ManagedCluster.StartAsync(
-            options.Nodes, server => Configure(server, disks[server.NodeId - 1], archive),
+            options.Nodes - (witness is null ? 0 : 1),
+            server => Configure(server, disks[server.NodeId - 1], archive, witness),
             placeOf: network is null ? null : id => network.PlaceOf(id - 1),
             walDiskOf: id => walDisks[id - 1], hasDefaults: true);
         await cluster.Servers[1].ExecuteAsync(
             $"SELECT pgraft_configure_failover('{options.Database}')");
-        var run = new DatabaseRun(
-            options, cluster,
-            new DatabaseFaults(cluster, network, disks, walDisks, archive, options), archive,
-            show);
+        await (witness?.JoinAsync(cluster.Servers[1]) ?? Task.CompletedTask);
+        var faults = new DatabaseFaults(cluster, network, disks, walDisks, archive, options)
+        {
+            Witness = witness,
+        };
+        var run = new DatabaseRun(options, cluster, faults, archive, show);
         await run.RunAsync();
         return run.Report();
     }
 
     // Without syncs none can hang. Recycled WAL takes little of a disk that is to run full.
-    private static void Configure(TestServer server, Preload? disk, WalArchive archive)
+    private static void Configure(
+        TestServer server, Preload? disk, WalArchive archive, WitnessNode? witness)
     {
+        witness?.ShareSecretWith(server);
         if (server.NodeId == 1)
         {
             WalArchive.MakeSegmentsSmallAsync(server).GetAwaiter().GetResult();
@@ -103,6 +110,11 @@ internal sealed class DatabaseRun(
                 options.Output, $"{options.Database}-{options.Nodes}-{options.Seed}");
             cluster.SaveLogs(evidence);
             restore.SaveEvidence(evidence);
+            if (faults.Witness is { } witness)
+            {
+                File.Copy(witness.LogFile, Path.Combine(evidence, "witness.log"), overwrite: true);
+            }
+
             show($"evidence: {evidence}");
         }
     }
@@ -218,7 +230,8 @@ internal sealed class DatabaseRun(
 
     private int Report()
     {
-        show($"database: {options.Database}, {options.Nodes} servers, seed {options.Seed}, "
+        show($"database: {options.Database}, {cluster.Servers.Servers.Count} servers"
+            + $"{(options.HasWitness ? " and a witness" : "")}, seed {options.Seed}, "
             + $"{options.Seconds} s");
         show($"inserts acknowledged: {_acknowledged}, of them lost: {_lost}");
         if (_losses.Count > 0)

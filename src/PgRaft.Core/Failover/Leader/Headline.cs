@@ -63,10 +63,11 @@ internal static class Headline
         }
 
         bool areAllWell = true;
-        foreach (var member in seen.Members)
+        foreach (var member in seen.Members.Concat(seen.Witnesses))
         {
             int id = member.NodeId;
-            bool takesPart = id == state.Primary || leader.Reports.GetsWal(state, id, seen.NowMs);
+            bool takesPart = id == state.Primary || leader.Reports.IsWitness(state, id)
+                || leader.Reports.GetsWal(state, id, seen.NowMs);
             if ((MemberRows.TroubleOf(leader.Reports, state, id, seen.NowMs)
                 ?? (takesPart ? null : "it does not follow the primary yet")) is { } note)
             {

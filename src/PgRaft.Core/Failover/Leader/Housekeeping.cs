@@ -24,8 +24,11 @@ internal static class Housekeeping
             return null;
         }
 
-        int standbys = FailoverState.StandbysFor(cluster.Members.Count);
-        return state.PausedUntilMs != 0 && state.PausedUntilMs <= cluster.UnixMs
+        // Before the zones: commits cannot wait for one that has only a witness.
+        int[] witnesses = [.. cluster.Members.Where(id => reports.IsWitness(state, id)).Order()];
+        int standbys = FailoverState.StandbysFor(cluster.Members.Count, witnesses.Length);
+        return !witnesses.SequenceEqual(state.Witnesses) ? state with { Witnesses = witnesses }
+            : state.PausedUntilMs != 0 && state.PausedUntilMs <= cluster.UnixMs
                 ? state with { PausedUntilMs = 0 }
             : state.AreStandbysAutomatic && state.NeededStandbys != standbys
                 ? state with { NeededStandbys = standbys }

@@ -22,7 +22,7 @@ internal sealed class LeaderPlacement(int selfId)
     public int Next(FailoverState state, LeaderObservations seen, long stateSinceMs)
     {
         if (state.Primary != selfId || (_isChosen && !_hasNewPrimary) || seen.IsPaused
-            || seen.Members.Count < 3
+            || seen.Members.Count + seen.Witnesses.Count < 3
             || state is not { IsSteady: true, Quorums.Count: 1 }
             || seen.NowMs < Math.Max(_notBeforeMs, stateSinceMs + SettleMs))
         {
@@ -30,9 +30,9 @@ internal sealed class LeaderPlacement(int selfId)
         }
 
         // Outside the primary's zone, and not its likely successor.
-        var best = seen.Members
+        var best = seen.Members.Where(m => m.FollowsEpoch == state.Epoch).Concat(seen.Witnesses)
             .Where(m => m.NodeId != selfId && m is { IsUnknown: false, HasProblem: false }
-                && m.FollowsEpoch == state.Epoch && seen.Hears(state, m))
+                && seen.Hears(state, m))
             .OrderByDescending(m => state.AreApart(selfId, m.NodeId))
             .ThenBy(m => m.Priority)
             .ThenByDescending(m => m.NodeId)

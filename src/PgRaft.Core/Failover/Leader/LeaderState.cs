@@ -304,6 +304,7 @@ public sealed class LeaderState
             _stateSinceMs + CleanStop.WaitMs(state) + ReportWaitMs,
             state.PausedUntilMs > cluster.UnixMs, _stateSinceMs + ReportWaitAfterRestartMs)
         {
+            Witnesses = Reports.Observe(state, cluster.Members, nowMs, areWitnesses: true),
             HasOldMembers = cluster.DataVersion < DataVersions.WithFailoverSections,
         };
     }

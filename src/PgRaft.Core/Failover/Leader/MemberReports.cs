@@ -51,7 +51,8 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         DownId = DownId == report.NodeId ? 0 : DownId;
         if (last?.Token != report.Token)
         {
-            Tokens = [.. _heard.Select(h => new MemberToken(h.Key, h.Value.Report.Token))];
+            Tokens = [.. _heard.Where(h => !h.Value.Report.IsWitness)
+                .Select(h => new MemberToken(h.Key, h.Value.Report.Token))];
         }
 
         if (state is not null
@@ -109,12 +110,27 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     public UpstreamCheck? CheckOf(FailoverState state, int byId, int ofId, long nowMs) =>
         CheckOf(Recent(state, byId, nowMs), ofId);
 
-    public MemberObservation[] Observe(FailoverState state, IReadOnlyList<int> members, long nowMs)
+    /// <summary>One that is down is what it was.</summary>
+    public bool IsWitness(FailoverState state, int nodeId) =>
+        this[nodeId]?.Report.IsWitness ?? state.Witnesses.Contains(nodeId);
+
+    /// <summary>The members that have a server, or else those that have none.</summary>
+    public MemberObservation[] Observe(
+        FailoverState state, IReadOnlyList<int> members, long nowMs, bool areWitnesses = false)
     {
-        var all = new MemberObservation[members.Count];
-        for (int i = 0; i < all.Length; i++)
+        int count = 0;
+        for (int i = 0; i < members.Count; i++)
         {
-            all[i] = Observe(state, members[i], nowMs);
+            count += IsWitness(state, members[i]) == areWitnesses ? 1 : 0;
+        }
+
+        var all = count == 0 ? [] : new MemberObservation[count];
+        for (int i = members.Count - 1; count > 0; i--)
+        {
+            if (IsWitness(state, members[i]) == areWitnesses)
+            {
+                all[--count] = Observe(state, members[i], nowMs);
+            }
         }
 
         return all;

@@ -22,10 +22,16 @@ public static class MemberRows
         if (reports.Recent(state, nodeId, nowMs) is not { } report)
         {
             return new DatabaseRow(
-                nodeId, "unknown", null, null, null, null, null,
+                nodeId, reports.IsWitness(state, nodeId) ? "witness" : "unknown",
+                null, null, null, null, null,
                 reports[nodeId]?.Report.IsOff == true ? Off
                     : waiting is null ? Silent
                     : $"{Silent}; {waiting}");
+        }
+
+        if (report.IsWitness)
+        {
+            return new DatabaseRow(nodeId, "witness", null, null, null, null, null, null);
         }
 
         ulong end = reports.Recent(state, state.Primary, nowMs)?.EndLsn ?? 0;

@@ -45,7 +45,8 @@ public readonly struct OperatorOrders(
                 targetId == 0
                     ? "no standby can take over now"
                     : $"node {targetId} cannot take over now",
-                members.Contains(targetId)
+                state.Witnesses.Contains(targetId) ? "It is a witness, and has no server."
+                : members.Contains(targetId)
                     && MemberRows.TroubleOf(leader.Reports, state, targetId, nowMs) is { } trouble
                     ? $"Node {targetId}: {trouble}."
                     : "It must follow the primary, have all of its WAL, and have a "
@@ -95,20 +96,20 @@ public readonly struct OperatorOrders(
         {
             Mode = mode ?? state.Mode,
             NeededStandbys = needed == 0
-                ? FailoverState.StandbysFor(members.Count)
+                ? FailoverState.StandbysFor(members.Count, state.Witnesses.Count)
                 : needed ?? state.NeededStandbys,
             AreStandbysAutomatic = needed is null ? state.AreStandbysAutomatic : needed == 0,
             IsFailoverAfterChosen = state.IsFailoverAfterChosen || failoverAfterMs is not null,
             FailoverAfterMs = failoverAfterMs ?? state.FailoverAfterMs,
             MaxLagBytes = maxLagBytes ?? state.MaxLagBytes,
         };
+        int servers = members.Count - state.Witnesses.Count;
         if ((mode is not null || needed is not null) && next.Mode == SyncMode.Strict
-            && next.NeededStandbys >= members.Count)
+            && next.NeededStandbys >= servers)
         {
             throw new PgraftException(
                 StatusCode.BadArgument,
-                $"strict mode cannot wait for {next.NeededStandbys} of {members.Count - 1} "
-                    + "standbys",
+                $"strict mode cannot wait for {next.NeededStandbys} of {servers - 1} standbys",
                 "No commit would ever be acknowledged. Nothing was changed.",
                 "Add the servers first, or ask for fewer standbys.");
         }

@@ -58,7 +58,8 @@ public static class QuorumChoice
     /// <summary>Whether a commit may be in the primary's zone alone, although there are others.
     /// </summary>
     public static bool StaysInZone(FailoverState state, SyncQuorum quorum) =>
-        state.Zones.Count > 0 && state.Zones.Any(z => state.AreApart(quorum.Primary, z.NodeId))
+        state.Zones.Count > 0 && state.Zones.Any(
+            z => state.AreApart(quorum.Primary, z.NodeId) && !state.Witnesses.Contains(z.NodeId))
         && quorum.Standbys.Count(id => !state.AreApart(quorum.Primary, id)) >= quorum.Needed;
 
     /// <summary>What commits lack of the protection that the rules ask for, for people; null =

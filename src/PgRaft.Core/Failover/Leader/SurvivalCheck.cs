@@ -11,7 +11,8 @@ public static class SurvivalCheck
     /// <summary>For a database that takes writes.</summary>
     public static Survival Of(FailoverState state, LeaderObservations seen)
     {
-        int[] up = [.. seen.Members.Where(m => IsUp(state, seen, m)).Select(m => m.NodeId)];
+        int[] up = [.. seen.Members.Concat(seen.Witnesses).Where(m => IsUp(state, seen, m))
+            .Select(m => m.NodeId)];
         int[] needed = Array.FindAll(up, id => !Survives(state, seen, [id]));
         int servers = needed.Length == 0 ? 1 : 0;
         while (servers > 0 && servers < up.Length && up.Length <= MostMembersForSets
@@ -35,7 +36,8 @@ public static class SurvivalCheck
         var left = seen.Members.Where(m => IsUp(state, seen, m) && !lost.Contains(m.NodeId))
             .ToArray();
         var standbys = Array.FindAll(left, m => m.FollowsEpoch == state.Epoch);
-        if (left.Length * 2 <= seen.Members.Count)
+        int witnesses = seen.Witnesses.Count(m => IsUp(state, seen, m) && !lost.Contains(m.NodeId));
+        if ((left.Length + witnesses) * 2 <= seen.Members.Count + seen.Witnesses.Count)
         {
             return false;
         }

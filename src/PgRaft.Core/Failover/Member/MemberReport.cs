@@ -56,6 +56,10 @@ public static class MemberReport
         };
     }
 
+    /// <summary>All that a witness has to say.</summary>
+    public static DatabaseReport OfWitness(int nodeId, FailoverState? state, string? zone) =>
+        new() { NodeId = nodeId, Revision = state?.Revision ?? 0, Zone = zone, IsWitness = true };
+
     // Where a timeline comes from is taken from what the member remembers. One that it does not
     // know matches no other.
     internal static TimelineHistory HistoryOf(int nodeId, ServerState server, MemberRecord? record)

@@ -79,6 +79,10 @@ public sealed class MemberState
     // leader, though, does not begin another epoch for one that was withdrawn.
     private bool IsLeaderOfRelease11 => Answer is { PermitMs: > 0, Tokens: null };
 
+    /// <summary>Between two reports while nothing is under way.</summary>
+    public static int IdlePauseMs(FailoverState? state) =>
+        Math.Min(UsualPauseMs, state?.FailoverAfterMs / TurnsPerFailover ?? UsualPauseMs);
+
     /// <summary>Whether a server that stops should wait, because the others wait for its report.
     /// </summary>
     public bool IsAwaited(FailoverState? state) => state?.Primary == _selfId
@@ -89,6 +93,8 @@ public sealed class MemberState
     {
         if (!ReferenceEquals(input.State, _state))
         {
+            // The role names the members that have slots.
+            _inForce = input.State?.Witnesses.Count == _state?.Witnesses.Count ? _inForce : null;
             (_state, _stateSinceMs) = (input.State, nowMs);
         }
 
@@ -382,7 +388,10 @@ public sealed class MemberState
 
     private RoleSettings PrimaryRole(
         FailoverState state, SyncQuorum? quorum, IReadOnlyList<int> members) =>
-        new(state.Epoch, _selfId, quorum) { Members = [.. members.Where(id => id != _selfId)] };
+        new(state.Epoch, _selfId, quorum)
+        {
+            Members = [.. members.Except(state.Witnesses).Where(id => id != _selfId)],
+        };
 
     private MemberOrder.Ask Ask(in MemberInput input, bool isHeld, long nowMs)
     {
@@ -428,7 +437,7 @@ public sealed class MemberState
             isHeld);
         PauseMs = server.IsEnding || (_move.IsBusy && nowMs - _stateSinceMs < BusyLimitMs)
             ? BusyPauseMs
-            : Math.Min(UsualPauseMs, state?.FailoverAfterMs / TurnsPerFailover ?? UsualPauseMs);
+            : IdlePauseMs(state);
         (_failure, _hasOrderedRestart) = (null, false);
         _draining.EndTurn();
         return new MemberOrder.Ask(report);

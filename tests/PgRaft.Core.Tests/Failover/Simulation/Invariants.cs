@@ -48,7 +48,8 @@ internal sealed class Invariants(SimulatedCluster cluster)
     public void OnAcknowledged(Node primary, in FakeWal wal)
     {
         int copies = 0;
-        bool hasLeftZone = primary.Zone is null;
+        bool hasLeftZone = primary.Zone is null
+            || cluster.Nodes.All(n => n.IsWitness || n.Zone == primary.Zone);
         foreach (var node in cluster.Nodes)
         {
             bool hasIt = node.Server.Wal.Contains(wal);

@@ -31,6 +31,9 @@ internal sealed class Node
 
     public FakePostgres Server { get; }
 
+    /// <summary>Its server never starts.</summary>
+    public bool IsWitness { get; init; }
+
     public int Priority { get; set; } = 1;
 
     public string? Zone { get; set; }
@@ -71,7 +74,7 @@ internal sealed class Node
         if (!IsOn)
         {
             IsOn = true;
-            Server.Start();
+            (IsWitness ? (Action)StartWorker : Server.Start)();
         }
     }
 
@@ -106,7 +109,7 @@ internal sealed class Node
     /// </summary>
     public void StartWorker()
     {
-        if (Member is null && Server.Role is not null)
+        if (Member is null && (IsWitness ? IsOn : Server.Role is not null))
         {
             var member = Member = new MemberState(Id);
             _checks = new UpstreamChecks(Id);
@@ -180,6 +183,12 @@ internal sealed class Node
     private void Step(MemberState member, FailoverState? state, int orders)
     {
         Invariants.Require(orders < MostOrders, "a turn does not end");
+        if (IsWitness)
+        {
+            Ask(member, MemberReport.OfWitness(Id, state, Zone));
+            return;
+        }
+
         var settings = new MemberSettings(Priority, "host", Id, "", Zone);
         var order = member.Step(
             new MemberInput(
@@ -233,7 +242,8 @@ internal sealed class Node
     private void CheckUpstreams(MemberState member)
     {
         bool hasChanged = _wasReceiving != Server.IsReceiving;
-        if ((_clock.NowMs < _nextListMs && !hasChanged) || State is not { IsSteady: true })
+        if ((_clock.NowMs < _nextListMs && !hasChanged) || State is not { IsSteady: true }
+            || IsWitness)
         {
             return;
         }
@@ -242,7 +252,8 @@ internal sealed class Node
         DatabaseRow[] up =
         [
             .. _cluster.Nodes.Where(n => n.Id == State.Primary
-                    || (n.Member is not null && SimulatedCluster.CanReach(this, n)))
+                    || (n is { Member: not null, IsWitness: false }
+                        && SimulatedCluster.CanReach(this, n)))
                 .Select(n => new DatabaseRow(n.Id, "standby", null, null, null, null, "at", null)),
         ];
         if (_checks.Begin(up, Server.GetState(), _clock.NowMs) && !DoChecksHang)

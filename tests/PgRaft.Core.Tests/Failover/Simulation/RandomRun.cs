@@ -1,5 +1,6 @@
 // A run of the simulation by its seed: a cluster of 3, 5 or 7 in any mode, and rounds of faults
-// that overlap. After each round all faults end, and the cluster must heal.
+// that overlap. After each round all faults end, and the cluster must heal. With a negative seed
+// the last member is a witness.
 // Threading: one thread. Failure: ViolationException with the seed and the last events.
 using PgRaft.Core.Failover;
 
@@ -22,7 +23,8 @@ internal sealed class RandomRun
         _cluster = new SimulatedCluster(
             seed, size, chance.OneOf<SyncMode>([.. Enum.GetValues<SyncMode>(), SyncMode.Sync]),
             chance.Between(0, size / 2), chance.OneOf<int>([1000, 1500, 3000]), trace,
-            chance.Chance(30) ? chance.OneOf<string>(["AABBCCA", "ABCABCA", "BAAAABC"]) : null)
+            chance.Chance(30) ? chance.OneOf<string>(["AABBCCA", "ABCABCA", "BAAAABC"]) : null,
+            hasWitness: seed < 0)
         {
             LeastPauseMs = chance.OneOf<int>([30, 60, 100]),
         };

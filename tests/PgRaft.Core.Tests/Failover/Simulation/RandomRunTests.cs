@@ -16,6 +16,10 @@ public sealed class RandomRunTests
     public void Thousands_of_failovers_violate_nothing() => Run(1, 5000);
 
     [Fact]
+    [Trait("Category", "slow")]
+    public void Thousands_of_failovers_with_a_witness_violate_nothing() => Run(-1000, 2000);
+
+    [Fact]
     [Trait("Category", "long")]
     public void A_million_failovers_violate_nothing() =>
         Run(Setting("SEED") ?? 100_000, Setting("FAILOVERS") ?? 1_000_000);

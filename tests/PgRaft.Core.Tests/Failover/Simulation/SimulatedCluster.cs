@@ -17,12 +17,14 @@ internal sealed class SimulatedCluster
     /// for each node.</summary>
     public SimulatedCluster(
         int seed, int size = 3, SyncMode mode = SyncMode.Sync, int standbys = 1,
-        int failoverAfterMs = 3000, List<string>? trace = null, string? zones = null)
+        int failoverAfterMs = 3000, List<string>? trace = null, string? zones = null,
+        bool hasWitness = false)
     {
         (Clock, _trace) = (new Clock(seed), trace);
         (Raft, Invariants) = (new FakeRaft(this), new Invariants(this));
         Ids = [.. Enumerable.Range(1, size)];
-        _nodes = [.. Ids.Select(id => new Node(this, id))];
+        _nodes =
+            [.. Ids.Select(id => new Node(this, id) { IsWitness = hasWitness && id == size })];
         Array.ForEach(_nodes, n => n.Zone = zones?[n.Id - 1].ToString());
         StartAll();
         Tick();
@@ -168,7 +170,7 @@ internal sealed class SimulatedCluster
         int standbys = 0;
         foreach (var node in _nodes)
         {
-            if (node != Primary && node.IsOn)
+            if (node != Primary && node is { IsOn: true, IsWitness: false })
             {
                 standbys += node.Priority > 0 && !node.Server.IsDelayed
                     && (node.Zone is null || node.Zone != Primary.Zone) ? 1 : 0;

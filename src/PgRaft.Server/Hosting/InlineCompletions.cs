@@ -3,7 +3,7 @@
 // threads. Whatever may block after a read must therefore yield first; PeerListener does.
 // Threading: called once, before the first socket. Failure: none; without it everything works the
 // same, at twice the idle cost.
-namespace PgRaft.Native;
+namespace PgRaft.Server.Hosting;
 
 internal static class InlineCompletions
 {

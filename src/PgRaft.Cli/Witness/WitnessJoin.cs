@@ -1,0 +1,107 @@
+// pgraft join --witness. The replication password is used to add it, and is not kept, so its host
+// cannot read the database. The vote comes last.
+// Threading: one thread. Failure: CommandException; the same command continues.
+using System.Globalization;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+using PgRaft.Cli.Setup;
+
+namespace PgRaft.Cli.Witness;
+
+internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Output output)
+{
+    private static readonly string[] OfServers =
+        ["pgraft.data_dir", "pgraft.manage_replication", "pgraft.replication_conninfo"];
+
+    private readonly WitnessService _service = new(witness);
+
+    public ExitCode Run(Endpoint contact, JoinToken token)
+    {
+        var enrollment = Enrollment.Fetch(contact, token);
+        RequireOwnDirectory(enrollment);
+        using var exclusive = new SetupLock(witness);
+        var cluster = new ClusterAccess(witness, output)
+        {
+            Contacts = [contact],
+            Login = ReplicationLogin.Parse(enrollment.Passfile),
+        };
+        using var primary = Wait.Get(output, options.StallLimit, cluster.OpenPrimary);
+        var member = File.Exists(_service.SettingsFile)
+            ? Resume()
+            : Begin(contact, enrollment, primary);
+        string log = _service.IsRunning
+            ? "its log"
+            : WitnessUnit.Start(witness, member.RaftPort, output);
+        output.Step("Witness", $"node {member.NodeId} at {member.Address}:{member.RaftPort}");
+        var admission = new Admission(cluster, options.StallLimit, output);
+        try
+        {
+            admission.Add(member, primary);
+        }
+        catch (CommandException e)
+        {
+            throw e.With(ExitCode.Unfinished, $"See {log}, and run the same command again.");
+        }
+
+        var result = admission.AwaitFollowing(member.NodeId);
+        output.Result(result, $"Node {member.NodeId} has joined. {Admission.Outlook(result)}");
+        return ExitCode.Done;
+    }
+
+    // The secret is the first file that is written. A server's member has it too.
+    private void RequireOwnDirectory(Enrollment enrollment)
+    {
+        bool isBegun = Files.Read($"{witness.Home}/{Secrets.Secret}") == enrollment.Secret
+            && !File.Exists(witness.PasswordFile);
+        if (!isBegun && Files.List(witness.Home).Any(
+                path => Path.GetFileName(path) is not ("lock" or "secret.pgraft-new")))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"\"{witness.Home}\" is not empty, and no witness of this cluster",
+                "Name another directory with -D.");
+        }
+    }
+
+    private Member Resume()
+    {
+        var settings = _service.ReadSettings();
+        int Number(string name) => int.Parse(settings[name], CultureInfo.InvariantCulture);
+
+        var member = new Member(
+            Number("pgraft.node_id"), settings["pgraft.address"], 0, Number("pgraft.port"),
+            settings.GetValueOrDefault("pgraft.zone"), null, null, null);
+        var asked = member with
+        {
+            Address = options.Address ?? member.Address,
+            RaftPort = options.RaftPort ?? member.RaftPort,
+            Zone = options.Zone ?? member.Zone,
+        };
+        return asked == member ? member : throw new CommandException(
+            ExitCode.Refused, "this witness was set up with another address, port or zone",
+            $"Its settings are in {_service.SettingsFile}.");
+    }
+
+    private Member Begin(Endpoint contact, Enrollment enrollment, Session primary)
+    {
+        SetupLock.RequireFit(witness);
+        var member = Member.Plan(options, options.Address ?? Network.AddressTowards(contact), 0);
+        if (enrollment.AuthorityKey is null || member.CertificateFile is not null)
+        {
+            Secrets.Check(member, enrollment.Authority);
+        }
+
+        JoinPlan.RequireNewPlace(primary, member);
+        member = member with { NodeId = Admission.ReserveNodeId(primary, 0) };
+        File.Delete($"{witness.Home}/{Secrets.Certificate}");
+        new Secrets(witness).Take(enrollment, member);
+        var settings = member.Settings(witness, enrollment.Cluster, hasTls: true)
+            .Where(s => !OfServers.Contains(s.Key)).Concat(enrollment.Settings.Where(
+                s => s.Key is "pgraft.election_timeout" or "pgraft.heartbeat_interval"));
+        Files.Write(
+            _service.SettingsFile,
+            string.Concat(settings.Select(s => ConfigText.Line(s.Key, s.Value))));
+        return member;
+    }
+}
