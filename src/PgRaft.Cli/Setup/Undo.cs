@@ -46,10 +46,8 @@ internal sealed class Undo(LocalServer server, Output output)
         if (journal.Verb == "init")
         {
             configuration.Remove();
-            DropRoles();
-
-            // The worker makes that directory: without it, the server runs as it did.
-            if (mayRestart && (Directory.Exists(server.RaftDirectory) || !journal.WasRunning))
+            bool hasLoaded = DropRoles();
+            if (mayRestart && (hasLoaded || !journal.WasRunning))
             {
                 control.Stop();
             }
@@ -81,21 +79,26 @@ internal sealed class Undo(LocalServer server, Output output)
             ? "\"pgraft remove\" takes a member out of its cluster."
             : $"Run \"pgraft {journal.Verb}\" again to finish.");
 
-    // The server comes back whatever happens here.
-    private void DropRoles()
+    // Returns whether the server has started with pgraft. It comes back whatever happens here.
+    private bool DropRoles()
     {
+        // The worker makes that directory, but may be slower than init.
+        bool hasLoaded = Directory.Exists(server.RaftDirectory);
         try
         {
-            if (Directory.Exists(server.RaftDirectory))
-            {
-                using var session = Session.OpenLocal(server, Session.Patient);
-                ClusterRoles.Drop(session);
-            }
+            using var session = Session.OpenLocal(server, Session.Patient);
+            hasLoaded |= session.IsTrue("'pgraft.port' IN (SELECT name FROM pg_settings)");
+            ClusterRoles.Drop(session);
         }
         catch (CommandException e)
         {
-            output.Step("Warning", $"pgraft's roles may be left: {e.Message}");
+            if (hasLoaded)
+            {
+                output.Step("Warning", $"pgraft's roles may be left: {e.Message}");
+            }
         }
+
+        return hasLoaded;
     }
 
     private void RemoveCopy(
