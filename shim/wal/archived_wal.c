@@ -40,11 +40,13 @@
 
 /*
  * PostgreSQL removes the file "promote" when it stops looking for a timeline to follow.  The
- * data may be a backup that is newer than what the member knows.
+ * data may be a backup that is newer than what the member knows.  A command that is not found
+ * would end the standby, and a mistyped one all standbys.
  */
 const char *const pgraft_restore_script =
 	"d=$PGRAFT_MEMBER_DIR\n"
 	"if [ -e " PGRAFT_RECOVERED_FILE " ]; then restore; exit; fi\n"
+	"[ ! -e standby.signal ] || trap 'case $? in 126|127) exit 1; esac' EXIT\n"
 	"is_promoted() { [ -e \"$d/" PGRAFT_PROMOTED_FILE "\" ] && [ ! -e promote ]; }\n"
 	"fits_data() {\n"
 	"  fork=$(grep \"^$PGRAFT_DATA_TIMELINE[[:space:]]\" $2 | cut -f2)\n"
