@@ -116,6 +116,45 @@ CREATE OR REPLACE VIEW pgraft.settings_check AS
 	FROM pg_catalog.pg_extension e, @extschema@.pgraft_get_version() AS l(version)
 	WHERE e.extname = 'pgraft';
 
+-- Settings for the whole cluster, and the restart for them.  Their values may have secrets.
+
+CREATE FUNCTION pgraft_set_config(name text, value text) RETURNS boolean
+	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft_set_config(text, text) IS
+	'changes a setting on all servers; with NULL each goes by its postgresql.conf again';
+
+CREATE FUNCTION pgraft_begin_restart(pending_only boolean DEFAULT true) RETURNS boolean
+	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft_begin_restart(boolean) IS
+	'begins to restart the servers one after another; pgraft.restart shows the outcome';
+
+CREATE FUNCTION pgraft.get_config() RETURNS TABLE (name text, value text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_config' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_config() IS 'the rows of pgraft.config';
+CREATE VIEW pgraft.config AS SELECT * FROM pgraft.get_config();
+COMMENT ON VIEW pgraft.config IS 'the settings that all servers are to have';
+
+CREATE FUNCTION pgraft.get_config_status() RETURNS TABLE (
+	node_id integer, state text, pending_restart text, problem text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_config_status' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_config_status() IS 'the rows of pgraft.config_status';
+CREATE VIEW pgraft.config_status AS SELECT * FROM pgraft.get_config_status();
+COMMENT ON VIEW pgraft.config_status IS 'how far each server has those settings';
+
+CREATE FUNCTION pgraft.get_restart() RETURNS TABLE (state text, reason text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_restart' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_restart() IS 'the rows of pgraft.restart';
+CREATE VIEW pgraft.restart AS SELECT * FROM pgraft.get_restart();
+COMMENT ON VIEW pgraft.restart IS 'how far the last restart of the servers has come';
+
+REVOKE ALL ON FUNCTION pgraft_set_config(text, text), pgraft_begin_restart(boolean),
+	pgraft.get_config(), pgraft.get_config_status(), pgraft.get_restart() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft_begin_restart(boolean) TO pgraft_admin;
+GRANT EXECUTE ON FUNCTION pgraft.get_config() TO pg_read_all_settings;
+GRANT EXECUTE ON FUNCTION pgraft.get_config_status(), pgraft.get_restart() TO pgraft_monitor;
+GRANT SELECT ON pgraft.config TO pg_read_all_settings;
+GRANT SELECT ON pgraft.config_status, pgraft.restart TO pgraft_monitor;
+
 -- Tokens for "pgraft join".  A token is a role that expires, so PostgreSQL's own login proves both
 -- sides.  It leads to all secrets of the cluster: "pgraft init" grants these functions to roles of
 -- its own, and pgraft_admin does not have them.

@@ -37,6 +37,8 @@ startup_shmem(void)
 	if (previous_startup_hook)
 		previous_startup_hook();
 
+	if (pgraft_is_trial_start())
+		proc_exit(0);
 	pgraft_note_start();
 	pgraft_note_shutdown_checkpoint();
 	if (IsPostmasterEnvironment && !IsBinaryUpgrade)
@@ -79,10 +81,12 @@ _PG_init(void)
 	if (!IsBinaryUpgrade)
 	{
 		/* A single-user server is for repairs, and pgraft's own use when it rewinds. */
-		if (IsPostmasterEnvironment)
+		if (IsPostmasterEnvironment && !pgraft_is_trial_start())
 		{
 			pgraft_note_recovery();
 			pgraft_rejoin_install();
+			pgraft_take_pending_settings();
+			pgraft_fit_limits();
 			pgraft_wrap_commands();
 			pgraft_gate_install();
 			pgraft_check_streams();

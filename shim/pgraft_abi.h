@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			15u
+#define PGRAFT_ABI_VERSION			16u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -252,9 +252,22 @@ typedef enum PgraftOrderCode
 	PGRAFT_ORDER_JOIN = 5,		/* become a standby: the worker ends, and the
 								 * server restarts inside its postmaster */
 	PGRAFT_ORDER_SET_TOKENS = 6,	/* by what members are known when they connect */
-	PGRAFT_ORDER_CHECK_UPSTREAMS = 7	/* start the process that tries the other
+	PGRAFT_ORDER_CHECK_UPSTREAMS = 7,	/* start the process that tries the other
 										 * servers */
+	PGRAFT_ORDER_APPLY_SETTINGS = 8 /* the cluster's: epoch is their revision,
+									 * needed says whether for a promotion */
 } PgraftOrderCode;
+
+/* What is left to do about the cluster's settings; see SettingsState.cs. */
+typedef enum PgraftSettingsMark
+{
+	PGRAFT_SETTINGS_NONE = 0,
+	PGRAFT_SETTINGS_STALE = 1,
+	PGRAFT_SETTINGS_RESTART = 2,
+	PGRAFT_SETTINGS_LOWERING = 4,
+	PGRAFT_SETTINGS_FOR_PROMOTION = 8,
+	PGRAFT_SETTINGS_NO_READS = 16
+} PgraftSettingsMark;
 
 /* How far a member gets with another's server, in PGRAFT_REQ_UPSTREAM_RESULTS. */
 typedef enum PgraftReach
@@ -352,6 +365,10 @@ typedef struct PgraftDatabase
 	int32_t		is_caught_up[PGRAFT_MAX_STANDBYS];	/* 0 or 1 */
 	uint64_t	standby_lsns[PGRAFT_MAX_STANDBYS];	/* that they have on disk */
 	char		error[PGRAFT_ERROR_TEXT_BYTES]; /* if that is not PGRAFT_OK */
+	int64_t		settings_revision;	/* of the last APPLY_SETTINGS */
+	int64_t		settings_marks; /* PgraftSettingsMark */
+	char		pending_settings[PGRAFT_ERROR_TEXT_BYTES];	/* their names */
+	char		settings_problem[PGRAFT_ERROR_TEXT_BYTES];
 } PgraftDatabase;
 
 /*
@@ -436,7 +453,12 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_UPSTREAM_RESULTS = 49,	/* what came of that */
 	PGRAFT_REQ_DATABASE_STATUS = 50,
 	PGRAFT_REQ_FAILOVER_HISTORY = 51,
-	PGRAFT_REQ_ZONES = 52
+	PGRAFT_REQ_ZONES = 52,
+	PGRAFT_REQ_SET_CONFIG = 53,
+	PGRAFT_REQ_CONFIG = 54,
+	PGRAFT_REQ_CONFIG_STATUS = 55,
+	PGRAFT_REQ_BEGIN_RESTART = 56,
+	PGRAFT_REQ_RESTART = 57
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

@@ -26,6 +26,8 @@
 /* Of the program postgres. */
 #define OPTIONS_WITH_VALUE "BCcDdfhkNoprStW-"
 
+static bool is_kept = false;
+
 /*
  * The settings of this postmaster's command line as options for another server, in
  * whichever way they were written.
@@ -118,6 +120,13 @@ make_paths_absolute(void)
 	return words;
 }
 
+/* For another postmaster of this server. */
+List *
+pgraft_own_arguments(void)
+{
+	return list_delete_first(make_paths_absolute());
+}
+
 /*
  * A running postmaster survives a mistyped line in its settings or in pg_hba.conf, and a
  * new one does not.
@@ -127,8 +136,16 @@ pgraft_settings_allow_start(void)
 {
 	PgraftProgram check = {.name = "postgres", .output = makeStringInfo(), .must_finish = true};
 
-	check.arguments = lappend(list_delete_first(make_paths_absolute()), "-Cport");
-	return pgraft_run_program(&check) && load_hba();
+	check.arguments = lappend(pgraft_own_arguments(), "-Cport");
+	is_kept = !pgraft_run_program(&check) || !load_hba();
+	return !is_kept;
+}
+
+/* Whether this postmaster has outlived a restart for that reason. */
+bool
+pgraft_is_postmaster_kept(void)
+{
+	return is_kept;
 }
 
 /* Before PostgreSQL 16 even the listening sockets would be inherited. */

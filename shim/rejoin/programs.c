@@ -180,7 +180,7 @@ pass_on(Messages *messages)
 static char *
 error_of(const PgraftProgram *program, const char *messages, int status)
 {
-	const char *line = strstr(messages, psprintf("%s: error: ", program->name));
+	const char *line = strstr(messages, program->keeps_error ? "FATAL:" : psprintf("%s: error: ", program->name));
 
 	if (line != NULL)
 		return pnstrdup(line, strcspn(line, "\n"));
@@ -214,7 +214,8 @@ wait_for_program(const PgraftProgram *program, pid_t child, Messages *messages)
 	pass_on(messages);
 	if (ended == child && status == 0)
 		return true;
-	pgraft_exit_if_stopped();
+	if (!program->keeps_error)
+		pgraft_exit_if_stopped();
 	ereport(LOG, (errmsg("pgraft: %s failed: %s", program->name, wait_result_to_str(status))));
 	pgraft_keep_error(error_of(program, messages->text.data, status));
 	return false;
@@ -227,7 +228,8 @@ bool
 pgraft_run_program(const PgraftProgram *program)
 {
 	int			output = program->output == NULL ? -1 : memfd_create("pgraft output", MFD_CLOEXEC);
-	Messages	messages = {.fd = is_server(program) ? -1 : memfd_create("pgraft messages", MFD_CLOEXEC)};
+	Messages	messages = {.fd = is_server(program) && !program->keeps_error ? -1 :
+	memfd_create("pgraft messages", MFD_CLOEXEC)};
 	pid_t		parent = getpid();
 	int			lifeline[2];
 	bool		has_pipe = (program->output == NULL || output >= 0) && pipe(lifeline) == 0;

@@ -50,6 +50,7 @@ typedef struct PgraftProgram
 	const char *service;		/* the text of a libpq service file; NULL = none */
 	StringInfo	output;			/* gets the standard output; NULL = the log does */
 	bool		must_finish;	/* only an immediate shutdown ends it */
+	bool		keeps_error;	/* a server whose failure the caller must see and undo */
 } PgraftProgram;
 
 extern void pgraft_lock_out_others(void);
@@ -60,7 +61,9 @@ extern bool pgraft_run_program(const PgraftProgram *program);
 /* ---- postmaster.c ---- */
 
 extern List *pgraft_command_line_settings(void);
+extern List *pgraft_own_arguments(void);
 extern bool pgraft_settings_allow_start(void);
+extern bool pgraft_is_postmaster_kept(void);
 PGRAFT_NORETURN extern void pgraft_replace_postmaster(void);
 
 /* ---- identity.c ---- */

@@ -6,7 +6,8 @@
  * every other file, so a line anywhere else would have no effect.  The file is
  * written by programs only, one setting a line.
  *
- * Threading: the worker's main thread, under the lock that ALTER SYSTEM takes.
+ * Threading: the worker's main thread, under the lock that ALTER SYSTEM takes; and the
+ * postmaster before it has children.
  *
  * On failure: false, with the reason; the file is as it was.
  */
@@ -66,15 +67,17 @@ sets_one_of(const char *line, const PgraftSetting *settings, int count)
 	return false;
 }
 
-static void
-append_settings(StringInfo text, const PgraftSetting *settings, int count)
+void
+pgraft_append_setting(StringInfo text, const char *name, const char *value)
 {
-	for (int i = 0; i < count; i++)
+	appendStringInfo(text, "%s = '", name);
+	for (; *value != '\0'; value++)
 	{
-		if (settings[i].value != NULL)
-			appendStringInfo(text, "%s = '%s'\n", settings[i].name,
-							 escape_single_quotes_ascii(settings[i].value));
+		if (*value == '\'' || *value == '\\')
+			appendStringInfoChar(text, *value);
+		appendStringInfoChar(text, *value);
 	}
+	appendStringInfoString(text, "'\n");
 }
 
 /* A line break would end the line, and the rest of the value would stay in the file for good. */
@@ -120,10 +123,34 @@ replace_settings(const PgraftSetting *settings, int count, bool *has_changed)
 		}
 		line += length + (line[length] == '\n' ? 1 : 0);
 	}
-	append_settings(&after, settings, count);
+	for (int i = 0; i < count; i++)
+		if (settings[i].value != NULL)
+			pgraft_append_setting(&after, settings[i].name, settings[i].value);
 	*has_changed = strcmp(before.data, after.data) != 0;
 	return !*has_changed ||
 		(write_file(AUTO_CONF_NEW, &after) && durable_rename(AUTO_CONF_NEW, AUTO_CONF, LOG) == 0);
+}
+
+/* With PostgreSQL's own parser; the path is absolute. */
+bool
+pgraft_parse_settings(const char *path, bool must_exist, ConfigVariable **items)
+{
+	ConfigVariable *last = NULL;
+
+	*items = NULL;
+	return ParseConfigFile(path, must_exist, NULL, 0, 0, LOG, items, &last);
+}
+
+/* The last of that name; NULL = none. */
+const char *
+pgraft_value_in(const ConfigVariable *item, const char *name)
+{
+	const char *value = NULL;
+
+	for (; item != NULL; item = item->next)
+		if (item->name != NULL && pg_strcasecmp(item->name, name) == 0)
+			value = item->value;
+	return value;
 }
 
 /*
@@ -155,6 +182,8 @@ pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed)
 
 	if (!are_writable(settings, count))
 		return false;
+	if (!IsUnderPostmaster)
+		return replace_settings(settings, count, has_changed);
 	LWLockAcquire(AutoFileLock, LW_EXCLUSIVE);
 	is_done = replace_settings(settings, count, has_changed);
 	LWLockRelease(AutoFileLock);

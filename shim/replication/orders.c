@@ -108,7 +108,7 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		pgraft_hold_next_timeline();
 	if (order->upstream != 0)
 		pgraft_open_archive();
-	else if (HotStandbyActive() && RecoveryInProgress())
+	else if ((HotStandbyActive() && RecoveryInProgress()) || pgraft_awaits_promotion())
 		pgraft_close_archive();
 	if (!is_in_force && GetRecoveryState() != RECOVERY_STATE_DONE)
 		role_writes++;
@@ -223,6 +223,9 @@ pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
 			break;
 		case PGRAFT_ORDER_END_SESSIONS:
 			(void) pgraft_signal_sessions(SIGTERM);
+			break;
+		case PGRAFT_ORDER_APPLY_SETTINGS:
+			pgraft_apply_settings(order);
 			break;
 		case PGRAFT_ORDER_LOOK:
 		case PGRAFT_ORDER_JOIN:

@@ -39,6 +39,35 @@ extern bool pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *see
 
 extern uint64 pgraft_written_role(void);
 extern bool pgraft_alter_system(const PgraftSetting *settings, int count, bool *has_changed);
+extern void pgraft_append_setting(StringInfo text, const char *name, const char *value);
+extern const char *pgraft_value_in(const ConfigVariable *item, const char *name);
+extern bool pgraft_parse_settings(const char *path, bool must_exist, ConfigVariable **items);
+
+/* ---- cluster_settings.c, next_start.c: the settings of the whole cluster ---- */
+
+/* All that are wanted, all that are not any more, and their list. */
+#define PGRAFT_MOST_CHANGES 512
+
+/* Among those for the next start: the value names a setting to remove. */
+#define PGRAFT_LINE_UNSET "pgraft.unset"
+
+extern void pgraft_apply_settings(const PgraftOrder *order);
+extern void pgraft_doubt_settings(void);
+extern void pgraft_look_at_settings(PgraftDatabase *seen);
+extern const char *pgraft_plan_next_start(const char *settings, bool is_for_promotion);
+extern bool pgraft_is_trial_start(void);
+extern void pgraft_confirm_start(void);
+extern void pgraft_take_pending_settings(void);
+
+/* ---- limits.c ---- */
+
+extern int	pgraft_limit_in(const ControlFileData *control, const char *name);
+extern bool pgraft_is_limit(const char *name);
+extern bool pgraft_has_low_limits(void);
+extern bool pgraft_has_met_higher_limits(void);
+extern void pgraft_start_for_promotion(void);
+extern bool pgraft_awaits_promotion(void);
+extern void pgraft_fit_limits(void);
 
 /* ---- primary_wal.c ---- */
 
@@ -54,7 +83,6 @@ extern void pgraft_note_start(void);
 extern void pgraft_reload_settings(void);
 extern bool pgraft_has_settings_error(void);
 extern bool pgraft_has_pending_restart(void);
-extern bool pgraft_has_low_limits(void);
 extern int32 pgraft_count_crashes(void);
 extern int64 pgraft_stalled_ms(XLogRecPtr flushed);
 

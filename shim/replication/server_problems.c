@@ -1,7 +1,7 @@
 /*
  * server_problems.c
  *	  What shows that another server had better be the primary: crashes, a disk that
- *	  hangs, settings that cannot be reloaded or are too low.
+ *	  hangs, settings that cannot be reloaded.
  *
  * The postmaster starts all processes again after a crash.  Its own memory outlives
  * that, and every child gets a copy.
@@ -15,11 +15,6 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "access/twophase.h"
-#include "catalog/pg_control.h"
-#include "common/controldata_utils.h"
-#include "replication/walsender.h"
-#include "storage/lock.h"
 #include "storage/proc.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
@@ -104,6 +99,7 @@ pgraft_reload_settings(void)
 
 	ProcessConfigFile(PGC_SIGHUP);
 	has_settings_error = PgReloadTime == before;
+	pgraft_doubt_settings();
 }
 
 bool
@@ -130,21 +126,4 @@ pgraft_has_pending_restart(void)
 			is_pending |= (settings[i]->status & GUC_PENDING_RESTART) != 0;
 	}
 	return is_pending;
-}
-
-/* A standby's control file has the limits of the primary whose WAL it has come to. */
-bool
-pgraft_has_low_limits(void)
-{
-	bool		is_crc_right;
-	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
-	bool		is_low = is_crc_right &&
-		(MaxConnections < control->MaxConnections ||
-		 max_worker_processes < control->max_worker_processes ||
-		 max_wal_senders < control->max_wal_senders ||
-		 max_prepared_xacts < control->max_prepared_xacts ||
-		 max_locks_per_xact < control->max_locks_per_xact);
-
-	pfree(control);
-	return is_low;
 }

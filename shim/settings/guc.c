@@ -45,9 +45,11 @@ static char *tls_ca_key_file = "";
 
 bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
+char	   *pgraft_role_change_command = "";
 
 static char *shown_address = "";
 static char *zone = "";
+static char *shared_settings = "";
 static char *masked_conninfo = "";
 static int	authenticate_members = KEY_AUTO;
 static int	failover_priority = 1;
@@ -258,6 +260,13 @@ define_replication(GucStringAssignHook assign_role)
 	define_string("pgraft.zone",
 				  "Zone of this server; an acknowledged commit is also outside the primary's.",
 				  &zone, PGC_SIGHUP, pgraft_check_zone);
+	DefineCustomStringVariable("pgraft.role_change_command",
+							   "Shell command that runs when this server's role changes; %r is primary, standby or fenced.",
+							   NULL, &pgraft_role_change_command, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY,
+							   NULL, NULL, NULL);
+	define_string("pgraft.shared_settings",
+				  "Names of the settings that this server has from the cluster; set by pgraft.",
+				  &shared_settings, PGC_SIGHUP, NULL);
 	DefineCustomStringVariable("pgraft.role",
 							   "Epoch of this server's role and the node that it follows; set by pgraft.",
 							   NULL, &pgraft_role, "", PGC_SIGHUP, GUC_NOT_IN_SAMPLE, NULL,
@@ -278,6 +287,19 @@ pgraft_define_settings(GucStringAssignHook assign_role)
 	define_security();
 	define_replication(assign_role);
 	MarkGUCPrefixReserved("pgraft");
+}
+
+/* NULL = there is none of that name. */
+struct config_generic *
+pgraft_find_setting(const char *name)
+{
+	int			count;
+	struct config_generic **settings = pgraft_all_settings(&count);
+
+	for (int i = 0; i < count; i++)
+		if (pg_strcasecmp(settings[i]->name, name) == 0)
+			return settings[i];
+	return NULL;
 }
 
 /* What is shown of two settings is not their value. */

@@ -145,7 +145,7 @@ check_replication(FindingList *list)
 		{max_slot_wal_keep_size_mb < 0, {
 			"max_slot_wal_keep_size", "warning", "the slot of a standby that is down keeps WAL until the primary's disk is full",
 		"Set it to about half of the free space for WAL, and reload. A standby that falls further behind is copied again."}},
-		{!EnableHotStandby, {
+		{strcmp(GetConfigOption("hot_standby", false, false), "on") != 0, {
 			"hot_standby", "critical", "this server accepts no connections as a standby",
 		"Switch it on, and restart."}},
 		{!restart_after_crash, {

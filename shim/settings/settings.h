@@ -36,7 +36,9 @@ extern char *pgraft_tls_key_file;
 extern char *pgraft_tls_ca_file;
 extern bool pgraft_manage_replication;
 extern char *pgraft_role;
+extern char *pgraft_role_change_command;
 
+extern struct config_generic *pgraft_find_setting(const char *name);
 extern void pgraft_define_settings(GucStringAssignHook assign_role);
 extern void pgraft_fill_config(PgraftConfig *config);
 

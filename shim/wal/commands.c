@@ -24,18 +24,6 @@ static char *archive_setting;
 static int	archive_mode_setting;
 static bool is_managed;
 
-static struct config_generic *
-find_setting(const char *name)
-{
-	int			count;
-	struct config_generic **settings = pgraft_all_settings(&count);
-
-	for (int i = 0; i < count; i++)
-		if (strcmp(settings[i]->name, name) == 0)
-			return settings[i];
-	elog(FATAL, "pgraft: there is no setting \"%s\"", name);
-}
-
 static void
 append_for_archiver(StringInfo text, const char *restore)
 {
@@ -131,7 +119,7 @@ show_archive(void)
 static struct config_string *
 take_over(const char *name, char **own, GucStringAssignHook assign)
 {
-	struct config_string *setting = (struct config_string *) find_setting(name);
+	struct config_string *setting = (struct config_string *) pgraft_find_setting(name);
 
 	*own = *setting->variable;
 	*setting->variable = NULL;
@@ -158,9 +146,9 @@ pgraft_wrap_commands(void)
 		setenv("PGRAFT_MEMBER_DIR", pgraft_data_dir_path(), 1) != 0)
 		ereport(FATAL, (errmsg("pgraft: could not set an environment variable: %m")));
 	archive_mode_setting = XLogArchiveMode;
-	((struct config_enum *) find_setting("archive_mode"))->variable = &archive_mode_setting;
+	((struct config_enum *) pgraft_find_setting("archive_mode"))->variable = &archive_mode_setting;
 	(void) take_over("restore_command", &restore_setting, assign_restore);
 	take_over("archive_command", &archive_setting, assign_archive)->show_hook = show_archive;
-	((struct config_bool *) find_setting("pgraft.manage_replication"))->assign_hook = assign_managed;
+	((struct config_bool *) pgraft_find_setting("pgraft.manage_replication"))->assign_hook = assign_managed;
 	assign_managed(pgraft_manage_replication, NULL);
 }

@@ -17,16 +17,23 @@
 
 PGDLLEXPORT void pgraft_checker_main(Datum arg);
 
+/*
+ * At each order of the core.  The next check may be ordered while the process of the last
+ * one is still ending, and then begins a moment later.
+ */
 void
-pgraft_start_checker(void)
+pgraft_start_checker(bool is_ordered)
 {
+	static bool is_due = false;
 	static BackgroundWorkerHandle *last = NULL;
 	BackgroundWorker worker;
 	pid_t		pid;
 
 	/* One that waits for a name server must not be joined by more. */
-	if (last != NULL && GetBackgroundWorkerPid(last, &pid) != BGWH_STOPPED)
+	is_due |= is_ordered;
+	if (!is_due || (last != NULL && GetBackgroundWorkerPid(last, &pid) != BGWH_STOPPED))
 		return;
+	is_due = false;
 	if (last != NULL)
 		pfree(last);
 	last = NULL;

@@ -289,6 +289,7 @@ listen_to_core(PgraftStatus *status)
 	if (!pgraft_drain_log(&core))
 		SetLatch(MyLatch);
 	pgraft_gate_tell();
+	pgraft_tell_role();
 	carry_out_orders();
 	return state;
 }
@@ -412,8 +413,7 @@ carry_out_orders(void)
 		if (status != PGRAFT_OK)
 			return;
 
-		if (order.code == PGRAFT_ORDER_CHECK_UPSTREAMS)
-			pgraft_start_checker();
+		pgraft_start_checker(order.code == PGRAFT_ORDER_CHECK_UPSTREAMS);
 		pgraft_execute_order(&order, &seen);
 		is_last = order.code == PGRAFT_ORDER_JOIN && !is_leaving && has_role(&order) &&
 			pgraft_may_rejoin(&order, &seen) && pgraft_prepare_standby(&order, &seen);

@@ -13,7 +13,7 @@
 
 /* ---- checker.c ---- */
 
-extern void pgraft_start_checker(void);
+extern void pgraft_start_checker(bool is_ordered);
 
 /* ---- worker.c ---- */
 
@@ -42,6 +42,10 @@ extern bool pgraft_core_load(PgraftCore *core, char *error, size_t error_bytes);
 /* ---- log_bridge.c ---- */
 
 extern bool pgraft_drain_log(const PgraftCore *core);
+
+/* ---- role_command.c ---- */
+
+extern void pgraft_tell_role(void);
 
 /* ---- rewind_guard.c ---- */
 

@@ -1,7 +1,7 @@
 // The program pgraft: sets servers up, and calls the extension's SQL functions, which decide.
 // Threading: one thread, because it changes its user (Host/Owner.cs). Failure: see ExitCode.
-using System.CommandLine;
 using System.CommandLine.Invocation;
+using System.CommandLine.Parsing;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli;
@@ -18,10 +18,11 @@ internal static class Program
                 arguments is [] or ["help", ..] ? [.. arguments.Skip(1), "--help"] : arguments);
             if (parsed.Action is ParseErrorAction)
             {
-                var verb = parsed.CommandResult.Command;
+                var verb = parsed.RootCommandResult.Children.OfType<CommandResult>()
+                    .FirstOrDefault()?.Command;
                 throw new CommandException(
                     ExitCode.Usage, string.Join(' ', parsed.Errors.Select(e => e.Message)),
-                    $"See \"pgraft {(verb is RootCommand ? "" : $"{verb.Name} ")}--help\".");
+                    $"See \"pgraft {(verb is null ? "" : $"{verb.Name} ")}--help\".");
             }
 
             return parsed.Invoke(new() { EnableDefaultExceptionHandler = false });

@@ -29,7 +29,8 @@ internal sealed class Verbs(Output output)
         {
             DataDirectory, Json,
         };
-        foreach (var verb in (Command[])[.. SetupVerbs(), .. ViewVerbs(), .. OrderVerbs()])
+        foreach (var verb in
+            (Command[])[.. SetupVerbs(), .. ViewVerbs(), .. OrderVerbs(), .. SettingsVerbs()])
         {
             root.Add(verb);
         }
@@ -119,6 +120,33 @@ internal sealed class Verbs(Output output)
             "remove 3", "remove 10.0.1.13"),
     ];
 
+    private Command[] SettingsVerbs() =>
+    [
+        Verb(
+            "config", "Show or change settings of all servers.",
+            [
+                Verb(
+                    "set", "Check settings, and apply them on all servers.", [Changes],
+                    g => Settings(g).Change(Config.ParseChanges(g.GetRequiredValue(Changes))),
+                    "config set work_mem=64MB max_connections=300"),
+                Verb(
+                    "unset", "Let each server go by its postgresql.conf again.", [Names],
+                    g => Settings(g).Change(
+                        [.. g.GetRequiredValue(Names).Select(name => (name, (string?)null))]),
+                    "config unset work_mem"),
+                Verb(
+                    "show", "Show them, and how far each server has them.", [],
+                    g => Settings(g).Show(), "config show"),
+            ],
+            g => Settings(g).Show(), "config", "config set max_connections=300"),
+        Verb(
+            "restart", "Restart the servers one after another, with one switchover.",
+            [Pending, Yes], g => Settings(g).Restart(g.GetValue(Pending), g.GetValue(Yes)),
+            "restart --pending"),
+    ];
+
+    private Config Settings(ParseResult given) => new(Cluster(given), output);
+
     private ExitCode JoinCluster(ParseResult given)
     {
         JoinToken Token() => JoinToken.Read(given.GetValue(TokenText), given.GetValue(TokenFile));
@@ -149,6 +177,7 @@ internal sealed class Verbs(Output output)
         var verb = new Command(name, description);
         symbols.OfType<Argument>().ToList().ForEach(verb.Add);
         symbols.OfType<Option>().ToList().ForEach(verb.Add);
+        symbols.OfType<Command>().ToList().ForEach(verb.Add);
         verb.SetAction(given => (int)run(given));
         _examples[verb] = examples;
         return verb;

@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 15;
+    public const uint Version = 16;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -25,6 +25,7 @@ internal enum AbiOrder
     Join = 5,
     SetTokens = 6,
     CheckUpstreams = 7,
+    ApplySettings = 8,
 }
 
 internal enum AbiLogLevel
@@ -142,6 +143,10 @@ internal unsafe struct PgraftDatabase
     public fixed int IsCaughtUp[Abi.MaxStandbys];
     public fixed ulong StandbyLsns[Abi.MaxStandbys];
     public fixed byte Error[Abi.ErrorTextBytes];
+    public long SettingsRevision;
+    public long SettingsMarks;
+    public fixed byte PendingSettings[Abi.ErrorTextBytes];
+    public fixed byte SettingsProblem[Abi.ErrorTextBytes];
 }
 
 [StructLayout(LayoutKind.Sequential)]

@@ -78,6 +78,14 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
     public Task<ServerState> EndSessionsAsync() =>
         RunAsync(new PgraftOrder { Code = (int)AbiOrder.EndSessions });
 
+    public Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion) =>
+        RunAsync(new PgraftOrder
+        {
+            Code = (int)AbiOrder.ApplySettings,
+            Epoch = revision,
+            Needed = isForPromotion ? 1 : 0,
+        });
+
     public Task<ServerState> CheckUpstreamsAsync() =>
         RunAsync(new PgraftOrder { Code = (int)AbiOrder.CheckUpstreams });
 
@@ -208,6 +216,10 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             HasSettingsError = seen->HasSettingsError != 0,
             HasLowLimits = seen->HasLowLimits != 0,
             Version = seen->ServerVersion,
+            Settings = new(
+                seen->SettingsRevision, (SettingsMarks)seen->SettingsMarks,
+                *seen->PendingSettings == 0 ? null : CText.Read(seen->PendingSettings),
+                *seen->SettingsProblem == 0 ? null : CText.Read(seen->SettingsProblem)),
         };
     }
 

@@ -36,6 +36,7 @@ public class LayoutTests
         ["PgraftLogLevel"] = (typeof(AbiLogLevel), "PGRAFT_LOG_"),
         ["PgraftRequestCode"] = (typeof(RequestCode), "PGRAFT_REQ_"),
         ["PgraftOrderCode"] = (typeof(AbiOrder), "PGRAFT_ORDER_"),
+        ["PgraftSettingsMark"] = (typeof(SettingsMarks), "PGRAFT_SETTINGS_"),
         ["PgraftReach"] = (typeof(Reach), "PGRAFT_REACH_"),
         ["PgraftJoin"] = (typeof(JoinKind), "PGRAFT_JOIN_"),
         ["PgraftServerRole"] = (typeof(ServerRole), "PGRAFT_SERVER_"),

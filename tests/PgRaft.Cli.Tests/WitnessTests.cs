@@ -37,6 +37,26 @@ public sealed class WitnessTests : ProgramTest
         Assert.Equal("6", await second.SqlAsync("SELECT sum(i) FROM t"));
     }
 
+    [Fact]
+    public async Task Two_commands_change_a_limit_on_both_servers()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        await first.ExpectAsync(0, "in force", "config", "set", "work_mem", "=", "'64 mb'");
+        var (second, witness) = (await JoinAsync(invitation), await NewSiteAsync());
+        await second.ExpectAsync(2, "not NAME=VALUE", "config", "set", "work_mem=64", "MB");
+        await second.ExpectAsync(0, "Next: pgraft restart", "config", "set", "max_connections=70");
+        await second.ExpectAsync(3, "writes would stop without node 2", "restart", "--pending");
+        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+
+        await second.ExpectAsync(0, "has finished", "restart", "--pending");
+
+        Assert.Equal("70", await first.SqlAsync("SHOW max_connections"));
+        Assert.Equal("64MB", await second.SqlAsync("SHOW work_mem"));
+        await first.AwaitHealthyAsync();
+        await first.ExpectAsync(0, "in force", "config", "unset", "work_mem");
+        Assert.Equal("4MB", await second.SqlAsync("SHOW work_mem"));
+    }
+
     [Theory]
     [InlineData("\uFEFFpgraft.prot = 7001 # Raft\r\n", "no setting pgraft.prot")]
     [InlineData("PGRAFT.PORT '70o1'", "\"70o1\" is not a number")]

@@ -159,6 +159,18 @@ public class GoldenTests
     }
 
     [Fact]
+    public void Witnesses_settings_and_a_restart_keep_their_format()
+    {
+        Command.TryDecode(Golden("failover_settings_v4"), out var command);
+        Assert.True(FailoverStateFormat.TryDecode(command.Value, out var state));
+        Assert.Equal([4], state.Witnesses);
+        Assert.True(state.Settings is (3, [("search_path", "'Zoë'")]));
+        Assert.True(state.Restart is { IsRunning: true, IsForAll: false, IsForPromotion: true }
+            and { FormerPrimary: 2, NodeId: 3, Token: 77, Failure: "x", Done: [5] });
+        AssertGolden("failover_settings_v4", CommandEncoder.Failover(state, 4));
+    }
+
+    [Fact]
     public void Snapshot_with_failover_state()
     {
         var restored = Machines.Restored(Golden("snapshot_v3"));

@@ -121,6 +121,19 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             return leader == server;
         });
 
+    /// <summary>Restarts the servers that have a pending setting; returns the outcome.</summary>
+    public async Task<string> RestartAsync(TimeSpan? deadline = null)
+    {
+        var primary = await SettledAsync(deadline);
+        await Poll.UntilAsync(
+            "a restart begins", () => primary.ScalarAsync<bool>("SELECT pgraft_begin_restart()"));
+        return await Poll.UntilAsync(
+            "the restart ends",
+            () => primary.ScalarAsync<string>(
+                "SELECT concat_ws(': ', state, reason) FROM pgraft.restart"),
+            state => !state.StartsWith("running", StringComparison.Ordinal), deadline);
+    }
+
     /// <summary>Keeps the servers' whole logs.</summary>
     public void SaveLogs(string directory)
     {

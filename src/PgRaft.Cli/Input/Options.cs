@@ -86,6 +86,19 @@ internal static class Options
     public static readonly Option<bool> AcceptLoss = Flag(
         "--accept-loss", "Also if acknowledged commits may be lost.");
 
+    public static readonly Option<bool> Pending = Flag(
+        "--pending", "Only servers with a setting that waits for a restart.");
+
+    public static readonly Argument<string[]> Changes = new("NAME=VALUE")
+    {
+        Arity = ArgumentArity.OneOrMore,
+    };
+
+    public static readonly Argument<string[]> Names = new("NAME")
+    {
+        Arity = ArgumentArity.OneOrMore,
+    };
+
     public static readonly Argument<string> Contact = new("HOST")
     {
         Description = "Any member, with PostgreSQL's port unless that is 5432.",

@@ -1,5 +1,5 @@
-// pgraft join --witness. The replication password is used to add it, and is not kept, so its host
-// cannot read the database. The vote comes last.
+// pgraft join --witness. The replication password is used to add it, and is not kept.
+// The vote comes last.
 // Threading: one thread. Failure: CommandException; the same command continues.
 using System.Globalization;
 using PgRaft.Cli.Cluster;
@@ -98,7 +98,8 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         new Secrets(witness).Take(enrollment, member);
         var settings = member.Settings(witness, enrollment.Cluster, hasTls: true)
             .Where(s => !OfServers.Contains(s.Key)).Concat(enrollment.Settings.Where(
-                s => s.Key is "pgraft.election_timeout" or "pgraft.heartbeat_interval"));
+                s => s.Key is "pgraft.election_timeout" or "pgraft.heartbeat_interval"
+                    or "pgraft.compaction_threshold" or "pgraft.max_value_size"));
         Files.Write(
             _service.SettingsFile,
             string.Concat(settings.Select(s => ConfigText.Line(s.Key, s.Value))));

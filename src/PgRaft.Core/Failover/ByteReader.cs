@@ -28,9 +28,13 @@ internal ref struct ByteReader(ReadOnlySpan<byte> bytes)
         return HasFailed ? (byte)0 : value;
     }
 
-    public string Text(byte mostBytes)
+    public string Text(byte mostBytes) => TextOf(Byte(mostBytes));
+
+    public string LongText() => TextOf(UInt16(0));
+
+    private string TextOf(int length)
     {
-        var bytes = Take(Byte(mostBytes));
+        var bytes = Take(length);
         Require(Utf8.IsValid(bytes) && !bytes.Contains((byte)0));
         return HasFailed ? "" : Encoding.UTF8.GetString(bytes);
     }

@@ -20,6 +20,12 @@ internal sealed class ByteWriter
         Encoding.UTF8.GetBytes(text, _bytes);
     }
 
+    public void LongText(string text)
+    {
+        UInt16(Encoding.UTF8.GetByteCount(text));
+        Encoding.UTF8.GetBytes(text, _bytes);
+    }
+
     public void UInt16(int value)
     {
         BinaryPrimitives.WriteUInt16LittleEndian(

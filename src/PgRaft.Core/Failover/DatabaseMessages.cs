@@ -148,6 +148,9 @@ public sealed record DatabaseReport
 
     /// <summary>It has no server, and only votes.</summary>
     public bool IsWitness { get; init; }
+
+    /// <summary>See <see cref="ServerState.Settings"/>.</summary>
+    public SettingsState Settings { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in
@@ -230,6 +233,10 @@ public sealed record DatabaseAnswer
 
     /// <summary>The database as a whole; null from a leader of release 1.1.</summary>
     public DatabaseStatus? Status { get; init; }
+
+    /// <summary>Of the leader's state: a member that has started may still go by an old one. 0 from
+    /// a leader of release 1.1.</summary>
+    public long Revision { get; init; }
 }
 
 /// <summary>What a primary knows a member's WAL receiver by; 0 = by its name alone.</summary>

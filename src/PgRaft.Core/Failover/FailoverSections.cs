@@ -59,6 +59,9 @@ internal static class FailoverSections
             bytes.Byte(Witnesses);
             WriteAll(bytes, state.Witnesses, (b, id) => b.UInt16(id));
         }
+
+        SettingsSections.Write(bytes, state.Settings);
+        SettingsSections.Write(bytes, state.Restart);
     }
 
     public static FailoverState Read(ref ByteReader reader, FailoverState state)
@@ -78,6 +81,8 @@ internal static class FailoverSections
             OpenEvent = hasEvents ? reader.Int64(0) : 0,
             Events = hasEvents ? ReadAll(ref reader, FailoverState.MostEvents, ReadEvent) : [],
             Witnesses = reader.Skips(Witnesses) ? ReadAll(ref reader, byte.MaxValue, ReadId) : [],
+            Settings = SettingsSections.ReadSettings(ref reader),
+            Restart = SettingsSections.ReadRestart(ref reader),
         };
     }
 

@@ -128,6 +128,12 @@ public sealed record FailoverState
     /// <summary>Node ids of the members without a server, in ascending order.</summary>
     public IReadOnlyList<int> Witnesses { get; init; } = [];
 
+    /// <summary>Of PostgreSQL, for all servers.</summary>
+    public ClusterSettings Settings { get; init; } = ClusterSettings.None;
+
+    /// <summary>Null = none was ever ordered.</summary>
+    public RestartPlan? Restart { get; init; }
+
     /// <summary>The last ones, oldest first.</summary>
     public IReadOnlyList<FailoverEvent> Events { get; init; } = [];
 

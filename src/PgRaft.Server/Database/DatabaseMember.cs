@@ -31,6 +31,7 @@ internal sealed class DatabaseMember(
     private readonly RepeatedError _error = new(logger);
     private readonly StatusLog _statusLog = new(logger);
     private readonly ServerListFile _serverList = new(nodeOptions.DataDirectory, logger);
+    private readonly SettingsFile _settings = new(node, database, nodeOptions);
     private volatile MemberState _member = new(nodeOptions.Self.NodeId);
     private volatile DatabaseOptions _options = options;
     private volatile FailoverState? _seenState;
@@ -189,6 +190,11 @@ internal sealed class DatabaseMember(
 
     private async Task StepAsync()
     {
+        if (_seenState?.Restart?.NodeId != state.Failover?.Restart?.NodeId)
+        {
+            _checks.Repeat();
+        }
+
         (_hasReportedDisabled, _seenLeaderId, _seenState) = (false, node.LeaderId, state.Failover);
         _history!.Write(_seenState);
         while (true)
@@ -217,6 +223,11 @@ internal sealed class DatabaseMember(
                 await database.CheckUpstreamsAsync().ConfigureAwait(false);
             }
 
+            if (_seenState is { IsSteady: true } steady && steady.Revision == answer.Revision)
+            {
+                await _settings.FollowAsync(steady, input.Server).ConfigureAwait(false);
+            }
+
             return;
         }
     }
@@ -236,7 +247,7 @@ internal sealed class DatabaseMember(
 
     private async Task<MemberInput> ReadInputAsync(FailoverState? failover)
     {
-        var server = await _server.GetStateAsync().ConfigureAwait(false);
+        var server = _settings.Complete(await _server.GetStateAsync().ConfigureAwait(false));
         var current = _options;
         return new MemberInput(
             failover, server, _server.Record, [.. node.GetMembers().Select(m => m.Address.NodeId)],

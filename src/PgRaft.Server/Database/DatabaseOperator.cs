@@ -110,6 +110,36 @@ internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
         }
     }
 
+    /// <summary>Returns when each server that is up has compared its settings.</summary>
+    public async Task SetConfigAsync(string name, string? value, CancellationToken token)
+    {
+        _ = leader.RequireManaged().Settings.With(name, value);
+        var (state, order) = await OnceHeardAsync(o => o.SetConfig(name, value), token)
+            .ConfigureAwait(false);
+        if (order.Proposal is not null)
+        {
+            await ProposeAsync(state, order).ConfigureAwait(false);
+        }
+
+        while (leader.RequireManaged() is var now
+            && Check(now, o => o.GetSettings()).Any(m => m.Settings?.IsOf(now) == false))
+        {
+            await Task.Delay(CheckMs, token).ConfigureAwait(false); // between two checks
+        }
+    }
+
+    /// <summary>Returns when it has begun: the caller's own server may be the first.</summary>
+    public async Task BeginRestartAsync(bool isForAll, CancellationToken token)
+    {
+        var cluster = leader.Use((_, view) => view);
+        var (state, order) = await OnceHeardAsync(o => o.BeginRestart(isForAll, cluster), token)
+            .ConfigureAwait(false);
+        if (order.Proposal is not null)
+        {
+            await ProposeAsync(state, order).ConfigureAwait(false);
+        }
+    }
+
     private static PgraftException Overtaken() => new(
         StatusCode.NotDone, "another change replaced this one", null,
         "Look at pgraft.cluster, and try again.");

@@ -31,7 +31,8 @@ internal sealed record DatabaseView(
     public string? WhyNoReplica =>
         !IsStandby ? "this server does not have the cluster's data"
         : Answer is null ? "this standby has no contact with its cluster"
-        : Server.IsIncomplete ? "this standby takes no connections yet"
+        : Server.IsIncomplete || Server.Settings.Has(SettingsMarks.NoReads)
+            ? "this standby takes no connections yet"
         : null;
 
     /// <summary>WAL of the primary that a standby has not replayed; null = not known, or it is

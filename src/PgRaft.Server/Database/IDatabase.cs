@@ -32,6 +32,9 @@ internal interface IDatabase
     /// sends its results as a request.</summary>
     Task<ServerState> CheckUpstreamsAsync();
 
+    /// <summary>Has the server take over the file "settings", of this revision.</summary>
+    Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion);
+
     /// <summary>Makes the server a standby by the settings that it has. The process that runs this
     /// ends for it, a moment after the return.</summary>
     Task<ServerState> JoinAsync(JoinKind how, long epoch, string source);

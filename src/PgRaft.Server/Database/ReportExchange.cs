@@ -72,6 +72,11 @@ internal static class ReportExchange
                 Problem = OneLine(report.Problem),
                 Waiting = OneLine(report.Waiting),
                 Unfit = OneLine(report.Unfit),
+                Settings = report.Settings with
+                {
+                    Pending = OneLine(report.Settings.Pending),
+                    Problem = OneLine(report.Settings.Problem),
+                },
                 ApiUrl = OneLine(report.ApiUrl),
                 Zone = OneLine(report.Zone, FailoverState.MostZoneBytes),
                 Checks = report.Checks?.Select(c => c with { Finding = OneLine(c.Finding) })

@@ -29,6 +29,9 @@ internal sealed class AnnouncedDatabase(IDatabase database, Func<string?> apiUrl
 
     public Task<ServerState> EndSessionsAsync() => database.EndSessionsAsync();
 
+    public Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion) =>
+        database.ApplySettingsAsync(revision, isForPromotion);
+
     public Task<ServerState> CheckUpstreamsAsync() => database.CheckUpstreamsAsync();
 
     public Task<ServerState> JoinAsync(JoinKind how, long epoch, string source) =>

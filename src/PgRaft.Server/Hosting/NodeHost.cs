@@ -265,6 +265,7 @@ internal sealed class NodeHost : IAsyncDisposable
         var errors = new ClusterErrors(node, watch, identity.NodeId);
         var router = new LeaderRouter(node, watch, errors);
         var proposals = new ProposalRouter(node, watch, errors, new RequestSession(_state));
+        var orders = new DatabaseOrders(node, leader, () => _databaseMember, router, identity);
         var routes = new RequestRoutes(
             new ClusterRequests(node, router, errors, _settings, identity, leader),
             new LogRequests(node, _state, proposals, router, errors, _settings, heavy, identity),
@@ -272,7 +273,8 @@ internal sealed class NodeHost : IAsyncDisposable
             new RecoveryRequests(node, router, errors, _options.Node.ClusterId),
             new HealthRequests(node, _findings),
             new DatabaseRequests(node, leader, () => _databaseMember, router),
-            new DatabaseOrders(node, leader, () => _databaseMember, router, identity));
+            orders,
+            new SettingsRequests(node, leader, orders, router));
         return new RequestDispatcher(
             routes.ToHandlers(),
             _counters,

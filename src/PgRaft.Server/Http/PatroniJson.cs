@@ -54,7 +54,9 @@ internal static class PatroniJson
         }
 
         WriteReplication(json, database);
-        WriteIfTrue(json, "pending_restart", server.HasPendingRestart);
+        WriteIfTrue(
+            json, "pending_restart",
+            server.HasPendingRestart || server.Settings.Pending is not null);
         WriteIfTrue(json, "sync_standby", database.IsSynchronous == true);
         WriteIfTrue(json, "pause", database.IsPaused);
         WriteIfTrue(json, "cluster_unlocked", database.Status.State == DatabaseState.NoPrimary);

@@ -49,4 +49,9 @@ internal enum RequestCode
     DatabaseStatus = 50,
     FailoverHistory = 51,
     Zones = 52,
+    SetConfig = 53,
+    Config = 54,
+    ConfigStatus = 55,
+    BeginRestart = 56,
+    Restart = 57,
 }

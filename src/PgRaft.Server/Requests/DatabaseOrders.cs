@@ -134,7 +134,8 @@ internal sealed class DatabaseOrders(
         }
     }
 
-    private async ValueTask OrderAsync(
+    /// <summary>Carries an order out on the leader, in the name of a role.</summary>
+    public async ValueTask OrderAsync(
         RequestContext context, ResponseBuilder response, string? role,
         Func<DatabaseOperator, ValueTask> order)
     {

@@ -27,7 +27,8 @@ internal enum RequestKind
 
 internal sealed record RequestRoutes(
     ClusterRequests Cluster, LogRequests Log, KvRequests Kv, RecoveryRequests Recovery,
-    HealthRequests Health, DatabaseRequests Database, DatabaseOrders Orders)
+    HealthRequests Health, DatabaseRequests Database, DatabaseOrders Orders,
+    SettingsRequests Settings)
 {
     private static readonly Dictionary<RequestCode, Route> Table = new()
     {
@@ -76,6 +77,11 @@ internal sealed record RequestRoutes(
         [RequestCode.DatabaseStatus] = new(h => h.Database.GetStatusAsync),
         [RequestCode.FailoverHistory] = new(h => h.Database.GetHistoryAsync),
         [RequestCode.Zones] = new(h => h.Database.GetZonesAsync),
+        [RequestCode.SetConfig] = new(h => h.Settings.SetAsync, Write | Forwardable),
+        [RequestCode.Config] = new(h => h.Settings.GetAsync, Forwardable),
+        [RequestCode.ConfigStatus] = new(h => h.Settings.GetStatusAsync, Forwardable),
+        [RequestCode.BeginRestart] = new(h => h.Settings.BeginRestartAsync, Write | Forwardable),
+        [RequestCode.Restart] = new(h => h.Settings.GetRestartAsync, Forwardable),
     };
 
     public static bool Is(RequestCode code, RequestKind kind) =>

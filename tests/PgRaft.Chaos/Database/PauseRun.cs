@@ -67,6 +67,7 @@ internal sealed class PauseRun(
             "the Raft leader, another server, frozen",
             primary => LoseLeaderAsync(primary, FreezeAsync), new(Longest: 1.5), MostLeaderLosses);
         Report("changes of roles in these two", ($"{_roleChanges}", _roleChanges == 0));
+        await MeasureRestartsAsync();
         await MeasureOneStandbyAsync();
         return _missed == 0 ? 0 : 1;
     }
@@ -75,6 +76,29 @@ internal sealed class PauseRun(
     {
         _missed += result.IsMet ? 0 : 1;
         show($"{what}: {result.Text}{(result.IsMet ? "" : ": MISSED")}");
+    }
+
+    private async Task MeasureRestartsAsync()
+    {
+        List<double>[] pauses = [[], []];
+        for (int i = 0; i < 2 * Math.Min(times, MostLeaderLosses); i++)
+        {
+            var primary = await cluster.SettledAsync();
+            await RemoveOldWalAsync(cluster, load, primary);
+            long began = Stopwatch.GetTimestamp();
+            await primary.ExecuteAsync(
+                $"SELECT pgraft_set_config('max_connections', '{(i % 2 == 0 ? 300 : 100)}')");
+            if (await cluster.RestartAsync() is not "finished" and var outcome)
+            {
+                Report("restart", (outcome, false));
+            }
+
+            await load.GoesOnAsync();
+            pauses[i % 2].Add(load.LongestPauseSince(began).TotalSeconds);
+        }
+
+        Report("max_connections raised", new TimeLimits(Longest: 1).Judge(pauses[0]));
+        Report("max_connections lowered", new TimeLimits(Longest: 1).Judge(pauses[1]));
     }
 
     // A second one would hide that the first has not been sent its WAL.

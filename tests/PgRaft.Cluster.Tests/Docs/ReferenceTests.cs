@@ -36,7 +36,9 @@ public sealed class ReferenceTests : ServerTest
             CASE WHEN has_function_privilege('public', p.oid, 'EXECUTE') THEN 'everybody'
                  WHEN has_function_privilege('pgraft_monitor', p.oid, 'EXECUTE') THEN 'monitor'
                  WHEN has_function_privilege('pgraft_admin', p.oid, 'EXECUTE') THEN 'admin'
-                 ELSE 'program' END
+                 WHEN has_function_privilege('pg_read_all_settings', p.oid, 'EXECUTE')
+                     THEN 'settings'
+                 WHEN p.prosecdef THEN 'program' ELSE 'superuser' END
         FROM pg_depend d JOIN pg_extension e ON d.refobjid = e.oid AND d.deptype = 'e'
             JOIN pg_proc p ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid
         WHERE e.extname = 'pgraft'
@@ -46,7 +48,9 @@ public sealed class ReferenceTests : ServerTest
         SELECT 'pgraft.' || c.relname,
             (SELECT string_agg(a.attname, ', '
                 ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0),
-            CASE WHEN has_table_privilege('pgraft_monitor', c.oid, 'SELECT') THEN 'monitor' END
+            CASE WHEN has_table_privilege('pgraft_monitor', c.oid, 'SELECT') THEN 'monitor'
+                 WHEN has_table_privilege('pg_read_all_settings', c.oid, 'SELECT') THEN 'settings'
+            END
         FROM pg_class c WHERE c.relkind = 'v' AND c.relnamespace = 'pgraft'::regnamespace
         """;
 

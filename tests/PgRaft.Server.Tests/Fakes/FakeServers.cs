@@ -105,6 +105,9 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
 
     public Task<ServerState> EndSessionsAsync() => GetStateAsync();
 
+    public Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion) =>
+        GetStateAsync();
+
     public Task<ServerState> CheckUpstreamsAsync() => GetStateAsync();
 
     public Task<ServerState> SetTokensAsync(IReadOnlyList<MemberToken> tokens) => GetStateAsync();

@@ -51,6 +51,8 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft.get_database()'), ('pgraft.get_failover_history()'), ('pgraft.get_zones()'),
 	('pgraft_switchover(2)'), ('pgraft_failover(true)'),
 	('pgraft_maintenance(''1 min'')'), ('pgraft_configure_failover(''sync'')'),
+	('pgraft_set_config(''work_mem'', ''8MB'')'), ('pgraft_begin_restart()'), ('pgraft.get_config()'),
+	('pgraft.get_config_status()'), ('pgraft.get_restart()'),
 	('pgraft_detach()');
 \pset format unaligned
 SELECT call, test.report('SELECT ' || call) AS outcome FROM test.calls ORDER BY place;

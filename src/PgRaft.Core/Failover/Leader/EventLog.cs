@@ -50,7 +50,7 @@ internal readonly record struct EventLog(
             next = Add(next, EventKind.Maintenance, text, order);
         }
 
-        next = WithChangeOfPrimary(before, next, order);
+        next = WithChangeOfPrimary(before, WithSettings(before, next, order), order);
 
         // New rules or zones come a moment before their quorum, so only then is a lack recorded.
         bool isNewQuorum = before.Phase != EpochPhase.Running
@@ -89,6 +89,21 @@ internal readonly record struct EventLog(
             : Cut($"{change.Cause}; then {order.Reason}"),
         OrderedBy = order.OrderedBy is { } by ? Cut(by) : change.OrderedBy,
     };
+
+    // Without the value, which may have a secret.
+    private FailoverState WithSettings(
+        FailoverState before, FailoverState next, LeaderOrder order) =>
+        before.Settings.Revision != next.Settings.Revision
+            ? Add(next, EventKind.Rules, order.Reason ?? "", order)
+        : next.Restart is not { } plan || plan.IsRunning == (before.Restart?.IsRunning ?? false)
+            ? next
+        : Add(
+            next, EventKind.Maintenance,
+            "a restart of the servers "
+                + (plan.IsRunning ? "begins"
+                    : plan.Failure.Length == 0 ? "has finished"
+                    : $"has stopped: {plan.Failure}"),
+            order);
 
     private FailoverState WithChangeOfPrimary(
         FailoverState before, FailoverState next, LeaderOrder order)

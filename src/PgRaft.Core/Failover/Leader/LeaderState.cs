@@ -98,6 +98,7 @@ public sealed class LeaderState
             MayRestartForRejoin = report.WantsToRejoin
                 && _rejoins.Approve(state, cluster.Members, report.NodeId, nowMs),
             Tokens = Reports.Tokens,
+            Revision = state.Revision,
         };
     }
 
@@ -114,6 +115,11 @@ public sealed class LeaderState
     /// <summary>The database as a whole.</summary>
     public DatabaseStatus GetStatus(FailoverState state, ClusterView cluster, long nowMs) =>
         Headline.Of(this, state, Observe(state, cluster, nowMs));
+
+    /// <summary>What a running restart of the servers waits for.</summary>
+    public string GetRestartReason(FailoverState state, ClusterView cluster, long nowMs) =>
+        Waiting ?? NextOfRestart(state, Observe(state, cluster, nowMs)).Reason
+            ?? "the next step begins";
 
     /// <summary>An order whose proposal has its line in the history.</summary>
     public LeaderOrder Recorded(LeaderOrder order, ClusterView cluster, long nowMs) =>
@@ -234,8 +240,14 @@ public sealed class LeaderState
 
         return state.OpenEvent != 0 && Headline.WhyNoWrites(this, state, seen) is null
             ? LeaderOrder.Propose(state, EventsOf(cluster, nowMs).Closed(state), null)
+            : NextOfRestart(state, seen) is { Proposal: not null } step ? step
             : new LeaderOrder { NextLeader = _placement.Next(state, seen, _stateSinceMs) };
     }
+
+    private LeaderOrder NextOfRestart(FailoverState state, LeaderObservations seen) =>
+        state is { IsSteady: true, Restart: { IsRunning: true } plan }
+            ? new RollingRestart(state, plan, seen, Reports).Next(seen.NowMs - _stateSinceMs)
+            : default;
 
     private EventLog EventsOf(ClusterView cluster, long nowMs) => cluster.State is { } state
         ? new EventLog(

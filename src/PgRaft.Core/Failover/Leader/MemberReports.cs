@@ -175,6 +175,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
 
         // One that is far behind would only be waited for.
         bool follows = following is { IsCaughtUp: true } && GetsWal(state, nodeId, asOfMs);
+        bool isLeaving = state.Restart?.IsDue(nodeId, report.Token) ?? false;
         return new MemberObservation
         {
             NodeId = nodeId,
@@ -184,7 +185,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             Report = isOurs && report.ReportedEpoch != 0
                 ? new ServerReport(report.ReportedEpoch, report.ReportedLsn)
                 : null,
-            FollowsEpoch = follows || mayConnect ? state.Epoch : 0,
+            FollowsEpoch = (follows || mayConnect) && !isLeaving ? state.Epoch : 0,
             FlushedLsn = following?.FlushedLsn ?? 0,
             LagBytes = contact.LagOf(state, report.EndLsn),
             HasProblem = report.Problem is not null,

@@ -45,6 +45,7 @@ public static class MemberRows
             nodeId,
             isPrimary ? "primary"
                 : report.Role == ServerRole.Primary ? "fenced"
+                : report.Settings.Has(SettingsMarks.NoReads) ? "starting"
                 : report.Role.ToString().ToLowerInvariant(),
             report.Timeline.Number == 0 ? null : report.Timeline.Number,
             isStandby && end != 0 ? Math.Max(0, (long)(end - report.ReplayedLsn)) : null,
@@ -72,7 +73,8 @@ public static class MemberRows
                 : report.IsRestored ? Restored
                 : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
                 : report.StalledMs > StalledMs ? "its disk is stalled"
-                : report.Problem ?? reports.WhyUnreachable(state, nodeId, nowMs)
+                : report.Problem ?? report.Settings.Problem
+                    ?? reports.WhyUnreachable(state, nodeId, nowMs)
                     ?? report.Checks?.FirstOrDefault(c => c is { Times: > 1, Finding: not null })
                         ?.Finding));
 

@@ -20,12 +20,7 @@ public readonly struct OperatorOrders(
     /// <returns>No proposal if that server is the primary.</returns>
     public LeaderOrder SwitchOver(int targetId)
     {
-        if (!state.IsSteady)
-        {
-            throw new PgraftException(
-                StatusCode.WrongState, "a change of the primary is already in progress");
-        }
-
+        RequireSteady();
         if (targetId == state.Primary)
         {
             return default;
@@ -117,6 +112,53 @@ public readonly struct OperatorOrders(
         return LeaderOrder.Propose(state, next, Requested);
     }
 
+    /// <summary>Changes a setting of all servers; null removes it.</summary>
+    /// <returns>No proposal if that is so already.</returns>
+    public LeaderOrder SetConfig(string name, string? value)
+    {
+        var settings = state.Settings.With(name, value);
+        RequireSteady();
+        return ReferenceEquals(settings, state.Settings) ? default : LeaderOrder.Propose(
+            state, state with { Settings = settings },
+            $"{name} is {(value is null ? "no longer set" : "set")} for the cluster");
+    }
+
+    /// <summary>Each server's settings; null = it is silent, or takes no part.</summary>
+    public (int NodeId, SettingsState? Settings)[] GetSettings()
+    {
+        var (reports, present, atMs) = (leader.Reports, state, nowMs);
+        return
+        [
+            .. reports.Observe(state, members, nowMs).Select(m => (
+                m.NodeId,
+                m.IsLeftAlone || atMs - m.HeardMs > present.FailoverAfterMs
+                    ? (SettingsState?)null
+                    : reports[m.NodeId]?.Report.Settings ?? new(0, SettingsMarks.Stale))),
+        ];
+    }
+
+    /// <summary>Restarts the servers one after another, if the first step can begin now.</summary>
+    /// <returns>No proposal if that is running already.</returns>
+    public LeaderOrder BeginRestart(bool isForAll, ClusterView cluster)
+    {
+        if (state.Restart is { IsRunning: true } running && (running.IsForAll || !isForAll))
+        {
+            return default;
+        }
+
+        RequireSteady();
+        var seen = leader.Observe(state, cluster, nowMs);
+        var plan = new RestartPlan { IsRunning = true, IsForAll = isForAll };
+        var first = new RollingRestart(state, plan, seen, leader.Reports).Next(0);
+        return (state.Restart is { IsRunning: true } ? "another restart is running"
+            : seen.IsPaused ? "the cluster is in maintenance"
+            : first.Proposal?.Restart!.Failure ?? first.Reason) is [_, ..] obstacle
+            ? throw new PgraftException(
+                StatusCode.WrongState, $"no server was restarted: {obstacle}", null,
+                "See pgraft.cluster and pgraft.config_status, or restart the servers by hand.")
+            : LeaderOrder.Propose(state, state with { Restart = plan }, null);
+    }
+
     /// <summary>Refuses to remove a primary that a standby could replace in order.</summary>
     public void CheckIsRemovable(int nodeId)
     {
@@ -157,6 +199,15 @@ public readonly struct OperatorOrders(
                 null,
                 "Start the server that was the primary. If it is permanently lost, "
                     + "pgraft_failover(true) continues without the last commits.");
+        }
+    }
+
+    private void RequireSteady()
+    {
+        if (!state.IsSteady)
+        {
+            throw new PgraftException(
+                StatusCode.WrongState, "a change of the primary is already in progress");
         }
     }
 

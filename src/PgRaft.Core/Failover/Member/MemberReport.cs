@@ -43,11 +43,12 @@ public static class MemberReport
             IsDelayed = server.IsDelayed,
             Problem = server.Problem,
             Zone = input.Settings.Zone,
-            Checks = input.Checks,
+            Checks = ChecksOf(input),
             HasLostPrimary = server is { Role: ServerRole.Standby, IsReceiving: false }
                 && server.RoleUpstream == state?.Primary
                 && IsUnanswered(input.Checks, state.Primary),
             ApiUrl = server.ApiUrl,
+            Settings = server.Settings,
 
             // Restored settings may name the primary of an epoch that the member has left.
             Token = server.RoleUpstream != 0 && server.RoleEpoch < record?.Epoch
@@ -77,6 +78,12 @@ public static class MemberReport
 
         return new TimelineHistory(timelines);
     }
+
+    // During a restart of the servers their limits differ on purpose.
+    private static UpstreamCheck[]? ChecksOf(in MemberInput input) =>
+        input.State?.Restart is { IsRunning: true } && input.Checks is { } checks
+            ? Array.FindAll(checks, c => c.Reach != Reach.HigherLimits)
+            : input.Checks;
 
     private static bool IsUnanswered(UpstreamCheck[]? checks, int nodeId) =>
         checks?.Any(c => c.NodeId == nodeId && c.Reach == Reach.None) ?? false;

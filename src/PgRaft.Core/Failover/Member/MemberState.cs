@@ -274,6 +274,18 @@ public sealed class MemberState
             step = MemberStep.Clone;
         }
 
+        if (isJoining && step is MemberStep.Wait or MemberStep.Follow
+            && _joining.RestartForSettings(turn, _selfId) is { } restart)
+        {
+            return restart;
+        }
+
+        return MoveOf(step, turn, input.Members, isJoining);
+    }
+
+    private Move MoveOf(MemberStep step, in Turn turn, IReadOnlyList<int> members, bool isJoining)
+    {
+        var (state, record) = (turn.State, turn.Record);
         return step switch
         {
             MemberStep.Report when record.Epoch == state.Epoch && !IsLeaderOfRelease11 =>
@@ -281,11 +293,11 @@ public sealed class MemberState
             MemberStep.Report => Report(turn),
             MemberStep.Promote or MemberStep.Register when record.ReportedEpoch != state.Epoch =>
                 new Move(MemberPhase.Restarted, IsBusy: true),
-            MemberStep.Promote => Promote(turn, input.Members),
+            MemberStep.Promote => Promote(turn, members),
             MemberStep.Register =>
                 new Move(MemberPhase.Promoting, RecordChanges.Register(turn), IsBusy: true),
             MemberStep.ApplyQuorum =>
-                new Move(MemberPhase.Primary, ApplyQuorum(turn, input.Members)),
+                new Move(MemberPhase.Primary, ApplyQuorum(turn, members)),
             MemberStep.Wait => isJoining ? KeepFollowing(turn) : Wait(turn),
             _ => _joining.Next(turn, step),
         };

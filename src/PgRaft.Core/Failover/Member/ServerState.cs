@@ -145,6 +145,9 @@ public sealed record ServerState
     /// <summary>A setting has a new value that needs a restart.</summary>
     public bool HasPendingRestart { get; init; }
 
+    /// <summary>How far it has the cluster's.</summary>
+    public SettingsState Settings { get; init; }
+
     /// <summary>What its sessions go by. This and the rest do not come from the shim.</summary>
     public Permit Permit { get; init; }
 

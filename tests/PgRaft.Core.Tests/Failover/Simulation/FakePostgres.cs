@@ -94,6 +94,8 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     /// <summary>How its data was last replaced.</summary>
     public JoinKind? Replaced { get; private set; }
 
+    public FakeSettings Settings { get; } = new();
+
     public bool IsRejoining => _rejoin is not null && node.IsOn;
 
     private int Id => node.Id;
@@ -123,6 +125,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         _isStandby |= _role.Epoch != 0 && _role.Upstream != Id;
         (Role, _roleInForce, _token) = (ServerRole.Starting, _role, (ulong)cluster.NextNumber());
         Permit = _role.Epoch == 0 && node.Record is null ? Permit.NotNeeded : default;
+        Settings.OnStart(_isStandby);
         node.StartWorker();
         Later(20, _clock.Chance(10) ? 4000 : 400, () =>
         {
@@ -259,6 +262,8 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Standbys = _standbys.Count == 0 ? [] : [.. _standbys.Select(s => s.AsFollower())],
         Permit = Permit,
         Token = _token,
+        Settings = Settings.State,
+        HasLowLimits = Settings.IsTooLow,
         IsRestored = IsRestored,
         IsRecovered = IsRecovered,
         IsDelayed = IsDelayed,

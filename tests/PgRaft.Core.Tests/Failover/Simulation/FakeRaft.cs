@@ -39,6 +39,9 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
     /// <summary>Whom the next election prefers.</summary>
     public Node? Favourite { get; set; }
 
+    /// <summary>Of the last order that was not taken.</summary>
+    public string? Refusal { get; private set; }
+
     /// <summary>Epochs that have had a primary, after the first.</summary>
     public int Failovers { get; private set; }
 
@@ -121,8 +124,9 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
                 _clock.NowMs));
             return true;
         }
-        catch (PgraftException)
+        catch (PgraftException e)
         {
+            Refusal = e.Message;
             return false;
         }
     }

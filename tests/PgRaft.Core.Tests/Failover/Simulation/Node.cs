@@ -232,6 +232,10 @@ internal sealed class Node
                 }
 
                 CheckUpstreams(member);
+                if (State is { IsSteady: true } && State.Revision == answer.Revision)
+                {
+                    Server.Settings.Apply(State, this, _cluster[State.Primary]);
+                }
             }
 
             Pause(member, answer is null ? MemberState.UsualPauseMs : member.PauseMs);
@@ -272,6 +276,7 @@ internal sealed class Node
     private Reach ReachOf(Node other) =>
         !SimulatedCluster.CanReach(this, other) || other.Server.IsClosed ? Reach.None
         : Server.IsDeaf || other.Server.RefusedId == Id ? Reach.Refused
+        : other.Server.Settings.Running > Server.Settings.Running ? Reach.HigherLimits
         : Reach.Complete;
 
     private void Execute(MemberOrder order)

@@ -89,7 +89,7 @@ internal sealed class SimulatedCluster
         {
             var members = _nodes.Select(n => $"node {n.Id}: {n.Member?.Phase} {n.Member?.Reason}");
             throw new ViolationException(
-                $"never: {what}; leader: {Raft.Leader?.Machine?.Waiting}; "
+                $"never: {what}; leader: {Raft.Leader?.Machine?.Waiting ?? Raft.Refusal}; "
                 + string.Join("; ", members));
         }
     }

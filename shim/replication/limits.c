@@ -1,0 +1,117 @@
+/*
+ * limits.c
+ *	  The five limits that a standby needs as high as its primary has them.
+ *
+ * With a lower one PostgreSQL pauses replay, or ends if it takes no connections yet; then
+ * there would be no member to repair it.  So a standby starts with at least those of its
+ * control file, which has the limits of the WAL that it has come to.  The exception is one
+ * that is to be promoted with lower limits: it starts without hot standby, and needs none.
+ *
+ * Threading: the postmaster, and the worker's main thread.
+ *
+ * On failure: PostgreSQL does what it would without pgraft.
+ */
+#include "replication/replication.h"
+
+#define FOR_PROMOTION "PGRAFT_START_FOR_PROMOTION"
+
+static const struct
+{
+	const char *name;
+	size_t		offset;
+}			limits[] = {
+	{"max_connections", offsetof(ControlFileData, MaxConnections)},
+	{"max_worker_processes", offsetof(ControlFileData, max_worker_processes)},
+	{"max_wal_senders", offsetof(ControlFileData, max_wal_senders)},
+	{"max_prepared_transactions", offsetof(ControlFileData, max_prepared_xacts)},
+	{"max_locks_per_transaction", offsetof(ControlFileData, max_locks_per_xact)}
+};
+
+/* The setting's variable while PostgreSQL's own is off; so no restart is pending for it. */
+static bool hot_standby = false;
+
+static bool is_fitted = false;
+
+/* -1 if it is not one of them. */
+int
+pgraft_limit_in(const ControlFileData *control, const char *name)
+{
+	for (size_t i = 0; i < lengthof(limits); i++)
+		if (strcmp(name, limits[i].name) == 0)
+			return *(const int *) ((const char *) control + limits[i].offset);
+	return -1;
+}
+
+bool
+pgraft_is_limit(const char *name)
+{
+	static const ControlFileData none;
+
+	return pgraft_limit_in(&none, name) == 0;
+}
+
+/* The first that is too low; NULL = none. */
+static const char *
+find_low_limit(const ControlFileData *control)
+{
+	for (size_t i = 0; i < lengthof(limits) && control != NULL; i++)
+		if (atoi(GetConfigOption(limits[i].name, false, false)) < pgraft_limit_in(control, limits[i].name))
+			return limits[i].name;
+	return NULL;
+}
+
+bool
+pgraft_has_low_limits(void)
+{
+	return find_low_limit(pgraft_read_control(".")) != NULL;
+}
+
+/* For the postmaster that replaces this one. */
+void
+pgraft_start_for_promotion(void)
+{
+	(void) setenv(FOR_PROMOTION, "1", 1);
+}
+
+bool
+pgraft_awaits_promotion(void)
+{
+	return hot_standby && RecoveryInProgress();
+}
+
+/* Whether another start would get further than this one. */
+bool
+pgraft_has_met_higher_limits(void)
+{
+	return is_fitted && pgraft_has_low_limits();
+}
+
+/*
+ * In the postmaster, before shared memory is sized.
+ */
+void
+pgraft_fit_limits(void)
+{
+	bool		is_for_promotion = getenv(FOR_PROMOTION) != NULL;
+	ControlFileData *control = pgraft_read_control(".");
+	const char *name;
+
+	(void) unsetenv(FOR_PROMOTION);
+	if (!pgraft_manage_replication || !EnableHotStandby || !pgraft_exists("standby.signal"))
+		return;
+	if (is_for_promotion && !pgraft_exists("backup_label"))
+	{
+		((struct config_bool *) pgraft_find_setting("hot_standby"))->variable = &hot_standby;
+		hot_standby = true;
+		EnableHotStandby = false;
+		return;
+	}
+	while ((name = find_low_limit(control)) != NULL)
+	{
+		SetConfigOption(name, psprintf("%d", pgraft_limit_in(control, name)), PGC_POSTMASTER, PGC_S_OVERRIDE);
+		ereport(LOG,
+				(errmsg("pgraft: [12] this standby starts with %s = %d, which the primary's WAL needs",
+						name, pgraft_limit_in(control, name))));
+	}
+	is_fitted = true;
+}

@@ -1,0 +1,193 @@
+/*
+ * next_start.c
+ *	  Takes over the cluster's settings that need a restart, if this server starts with them.
+ *
+ * The postmaster starts with the settings that it had, writes the new ones, and runs a
+ * second postmaster that ends as soon as it has its libraries and its shared memory.  Then
+ * it replaces itself: with the new settings, or with the old ones put back.
+ *
+ * Some values fail only in recovery.  So the old ones stay in a file until the worker has
+ * seen the server run, and any other start that finds this file puts them back.
+ *
+ * Threading: the postmaster, before it has children; the worker's main thread plans.
+ *
+ * On failure: the server runs as before, and its member reports the trial's error until the
+ * settings change or a later start succeeds.
+ */
+#include "replication/replication.h"
+
+#include <signal.h>
+
+#include "common/hashfn.h"
+#include "libpq/pqsignal.h"
+#include "storage/fd.h"
+
+/* In data_dir. */
+#define PENDING "settings.pending"
+#define BEFORE "settings.before"
+#define FAILED "settings.failed"
+
+#define FOR_PROMOTION "# for promotion\n"
+#define TRIAL "PGRAFT_TRIAL_START"
+#define TRIED "PGRAFT_TRIED_START"
+
+/* The first line of BEFORE and of FAILED. */
+static char *
+mark_of(const char *settings)
+{
+	return psprintf("# %u\n", hash_bytes((const unsigned char *) settings, (int) strlen(settings)));
+}
+
+/* Returns why they will not come into force; NULL = nothing is known against it. */
+const char *
+pgraft_plan_next_start(const char *settings, bool is_for_promotion)
+{
+	char	   *path = pgraft_in_data_dir(PENDING);
+	char	   *failed = pgraft_read_small_file(pgraft_in_data_dir(FAILED));
+	char	   *text = psprintf("%s%s", is_for_promotion && settings[0] != '\0' ? FOR_PROMOTION : "", settings);
+	char	   *mark = mark_of(text);
+
+	if (strcmp(text, pgraft_read_small_file(path)) != 0 &&
+		!(text[0] == '\0' ? pgraft_remove_tree(path) : pgraft_write_text(path, text)))
+		return psprintf("it cannot write \"%s\": %m", path);
+	if (strncmp(failed, mark, strlen(mark)) == 0)
+		return psprintf("it does not start with the cluster's settings: %s", failed + strlen(mark));
+	(void) pgraft_remove_tree(pgraft_in_data_dir(FAILED));
+	return NULL;
+}
+
+bool
+pgraft_is_trial_start(void)
+{
+	return getenv(TRIAL) != NULL;
+}
+
+static bool
+is_unconfirmed(void)
+{
+	return pgraft_exists(pgraft_in_data_dir(BEFORE));
+}
+
+void
+pgraft_confirm_start(void)
+{
+	static bool is_confirmed = false;
+
+	is_confirmed = is_confirmed || !is_unconfirmed() ||
+		durable_unlink(pgraft_in_data_dir(BEFORE), LOG) == 0;
+}
+
+static bool
+keep_old_values(const char *mark)
+{
+	StringInfo	text = makeStringInfo();
+	ConfigVariable *present;
+	ConfigVariable *item;
+
+	if (!pgraft_parse_settings(psprintf("%s/" PG_AUTOCONF_FILENAME, DataDir), false, &present) ||
+		!pgraft_parse_settings(pgraft_in_data_dir(PENDING), true, &item))
+		return false;
+	appendStringInfoString(text, mark);
+	for (; item != NULL; item = item->next)
+	{
+		const char *name = strcmp(item->name, PGRAFT_LINE_UNSET) == 0 ? item->value : item->name;
+		const char *value = pgraft_value_in(present, name);
+
+		pgraft_append_setting(text, value == NULL ? PGRAFT_LINE_UNSET : name, value == NULL ? name : value);
+	}
+	return pgraft_write_text(pgraft_in_data_dir(BEFORE), text->data);
+}
+
+static bool
+write_values_of(const char *file)
+{
+	PgraftSetting changes[PGRAFT_MOST_CHANGES];
+	ConfigVariable *item;
+	int			count = 0;
+	bool		has_changed;
+
+	if (!pgraft_parse_settings(pgraft_in_data_dir(file), true, &item))
+		return false;
+	for (; item != NULL && count < PGRAFT_MOST_CHANGES; item = item->next)
+		changes[count++] = strcmp(item->name, PGRAFT_LINE_UNSET) == 0 ?
+			(PgraftSetting) {item->value, NULL} : (PgraftSetting) {item->name, item->value};
+	return pgraft_alter_system(changes, count, &has_changed) || pgraft_file_failed("write", PG_AUTOCONF_FILENAME);
+}
+
+/* One that no longer loads pgraft ends too, because it has no socket. */
+static bool
+starts(void)
+{
+	PgraftProgram trial = {.name = "postgres", .must_finish = true, .keeps_error = true};
+
+	trial.arguments = list_concat(pgraft_own_arguments(),
+								  list_make2("--listen_addresses=", "--unix_socket_directories="));
+	trial.environment = list_make2(TRIAL "=1", "NOTIFY_SOCKET");
+	return pgraft_run_program(&trial);
+}
+
+static void
+put_back(const char *reason)
+{
+	char	   *before = pgraft_read_small_file(pgraft_in_data_dir(BEFORE));
+
+	ereport(WARNING, (errmsg("pgraft: [11] this server does not start with the cluster's new settings, and keeps the old ones")));
+	(void) pgraft_write_text(pgraft_in_data_dir(FAILED), psprintf("%.*s\n%s", (int) strcspn(before, "\n"), before, reason));
+	(void) write_values_of(BEFORE);
+	if (!pgraft_remove_tree(pgraft_in_data_dir(BEFORE)))
+		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
+}
+
+static void
+try_pending(const char *text)
+{
+	ereport(LOG, (errmsg("pgraft: trying whether this server starts with the cluster's new settings")));
+	if (!keep_old_values(mark_of(text)))
+		return;
+	if (!write_values_of(PENDING) || !starts())
+	{
+		put_back(pgraft_take_error());
+		return;
+	}
+	(void) setenv(TRIED, "1", 1);
+	if (strncmp(text, FOR_PROMOTION, strlen(FOR_PROMOTION)) == 0)
+		pgraft_start_for_promotion();
+}
+
+/* on_proc_exit callback: the startup process has ended for a new setting, or for higher limits. */
+static void
+start_again(int code, Datum arg)
+{
+	if (code == 0 || pgraft_is_shutting_down() || !(is_unconfirmed() || pgraft_has_met_higher_limits()))
+		return;
+	(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);
+	pgraft_replace_postmaster();
+}
+
+/*
+ * In the postmaster.  It returns only if there is nothing to take over or to put back.
+ */
+void
+pgraft_take_pending_settings(void)
+{
+	char	   *text = pgraft_read_small_file(pgraft_in_data_dir(PENDING));
+	bool		has_failed = is_unconfirmed() && getenv(TRIED) == NULL;
+
+	(void) unsetenv(TRIED);
+	if (!pgraft_manage_replication || pgraft_is_recovered())
+		return;
+	if (text[0] == '\0' && !has_failed)
+	{
+		on_proc_exit(start_again, (Datum) 0);
+		return;
+	}
+	(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);
+	pgraft_lock_out_others();
+	if (has_failed)
+		put_back("its start with them did not finish; see its log");
+	else
+		try_pending(text);
+	if (!pgraft_remove_tree(pgraft_in_data_dir(PENDING)))
+		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
+	pgraft_replace_postmaster();
+}

@@ -1,0 +1,99 @@
+// The last sections of a failover state (FailoverSections).
+//
+//   u8 6 | i64 revision | u8 count | (text name | u16 bytes | UTF-8 value)…     settings
+//   u8 7 | u8 flags: 1 running, 2 for all, 4 for promotion | u16 former_primary
+//        | u16 node_id | u64 token | text failure | u8 count | u16 done…        restart
+//
+// Threading: pure. Failure: as FailoverStateFormat.
+namespace PgRaft.Core.Failover;
+
+internal static class SettingsSections
+{
+    private const byte Settings = 6;
+    private const byte Restart = 7;
+    private const byte Running = 1;
+    private const byte ForAll = 2;
+    private const byte ForPromotion = 4;
+
+    public static void Write(ByteWriter bytes, ClusterSettings settings)
+    {
+        if (settings.Revision == 0)
+        {
+            return;
+        }
+
+        bytes.Byte(Settings);
+        bytes.Int64(settings.Revision);
+        bytes.Byte(settings.All.Count);
+        foreach (var (name, value) in settings.All)
+        {
+            bytes.Text(name);
+            bytes.LongText(value);
+        }
+    }
+
+    public static void Write(ByteWriter bytes, RestartPlan? plan)
+    {
+        if (plan is null)
+        {
+            return;
+        }
+
+        bytes.Byte(Restart);
+        bytes.Byte((plan.IsRunning ? Running : 0) | (plan.IsForAll ? ForAll : 0)
+            | (plan.IsForPromotion ? ForPromotion : 0));
+        bytes.UInt16(plan.FormerPrimary);
+        bytes.UInt16(plan.NodeId);
+        bytes.Int64((long)plan.Token);
+        bytes.Text(plan.Failure);
+        bytes.Byte(plan.Done.Count);
+        foreach (int id in plan.Done)
+        {
+            bytes.UInt16(id);
+        }
+    }
+
+    public static ClusterSettings ReadSettings(ref ByteReader reader)
+    {
+        if (!reader.Skips(Settings))
+        {
+            return ClusterSettings.None;
+        }
+
+        long revision = reader.Int64(1);
+        var all = new ClusterSetting[reader.Byte(byte.MaxValue)];
+        for (int i = 0; i < all.Length; i++)
+        {
+            all[i] = new(reader.Text(ClusterSettings.MostNameBytes), reader.LongText());
+        }
+
+        return new(revision, all);
+    }
+
+    public static RestartPlan? ReadRestart(ref ByteReader reader)
+    {
+        if (!reader.Skips(Restart))
+        {
+            return null;
+        }
+
+        int flags = reader.Byte(Running | ForAll | ForPromotion);
+        var plan = new RestartPlan
+        {
+            IsRunning = (flags & Running) != 0,
+            IsForAll = (flags & ForAll) != 0,
+            IsForPromotion = (flags & ForPromotion) != 0,
+            FormerPrimary = reader.UInt16(0),
+            NodeId = reader.UInt16(0),
+            Token = (ulong)reader.Int64(long.MinValue),
+            Failure = reader.Text(byte.MaxValue),
+        };
+        int[] done = new int[reader.Byte(byte.MaxValue)];
+        for (int i = 0; i < done.Length; i++)
+        {
+            done[i] = reader.UInt16(Limits.MinNodeId);
+        }
+
+        return plan with { Done = done };
+    }
+}

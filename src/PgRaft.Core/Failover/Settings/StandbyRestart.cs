@@ -1,0 +1,20 @@
+// When a standby restarts for its settings: in its turn, once no commit depends on it; or unasked,
+// where it is of no use as it is.
+// Threading: pure. Failure: none.
+namespace PgRaft.Core.Failover;
+
+internal static class StandbyRestart
+{
+    public static bool IsOrdered(in Turn turn, int selfId) =>
+        turn.State is { Restart: { } plan, Quorums: [var quorum] }
+        && plan.IsDue(selfId, turn.Server.Token) && !quorum.Standbys.Contains(selfId)
+        && turn.Server.Settings.Has(SettingsMarks.ForPromotion) == plan.IsForPromotion;
+
+    /// <summary>Its limits are too low for this primary, or it was not promoted after all.
+    /// </summary>
+    public static bool IsNeeded(in Turn turn) =>
+        turn.Server.Settings is { Problem: null, Revision: > 0 } own
+        && (own.Has(SettingsMarks.NoReads)
+            ? turn.State.Restart is not { IsRunning: true, FormerPrimary: 0 }
+            : turn.Server.HasLowLimits);
+}

@@ -1,0 +1,203 @@
+// Settings for the whole cluster, and the restart for them, by SQL alone.
+using Npgsql;
+
+using PgRaft.Cluster.Tests.Columns;
+using PgRaft.Cluster.Tests.Harness;
+
+namespace PgRaft.Cluster.Tests;
+
+[Trait("Category", "slow")]
+public sealed class ClusterSettingsTests : ServerTest
+{
+    private const string States =
+        "SELECT string_agg(state, ',' ORDER BY node_id) FROM pgraft.config_status";
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
+
+    [Fact]
+    public async Task A_setting_reaches_a_server_that_was_down_and_outlasts_ALTER_SYSTEM()
+    {
+        var cluster = await StartAsync();
+        var (standby, absent) = (cluster.Servers[2], cluster.Servers[3]);
+        await SetAsync(standby, "lock_timeout", "2 Minutes");
+        await AllShowAsync(cluster, "lock_timeout", "2min");
+        await absent.StopAsync();
+
+        await SetAsync(standby, " Work_Mem ", "7m");
+        await SetAsync(standby, "archive_cleanup_command", @"true 'a\b' # c");
+        await SetAsync(standby, "lock_timeout", null);
+        await AnswersAsync(standby, States, "in force,in force,unknown");
+        await standby.ExecuteAsync("ALTER SYSTEM SET work_mem = '9MB'");
+        await standby.ReloadAsync();
+        await absent.StartAsync();
+
+        await AllShowAsync(cluster, "work_mem", "7MB");
+        await AllShowAsync(cluster, "archive_cleanup_command", @"true 'a\b' # c");
+        await AllShowAsync(cluster, "lock_timeout", "0");
+    }
+
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_limit_is_raised_and_lowered_under_load_with_one_switchover_each()
+    {
+        var cluster = await StartAsync();
+        await using var load = await InsertLoad.StartAsync(cluster, clients: 2);
+        foreach (string limit in (string[])["300", "60"])
+        {
+            var server = await cluster.SettledAsync();
+            long epoch = await server.ScalarAsync<long>("SELECT epoch FROM pgraft.failover");
+            await SetAsync(server, "max_connections", limit);
+
+            Assert.Equal("finished", await cluster.RestartAsync(Patience));
+
+            await AllShowAsync(cluster, "max_connections", limit);
+            await AnswersAsync(server, "SELECT epoch::text FROM pgraft.failover", $"{epoch + 1}");
+            await load.GoesOnAsync();
+        }
+
+        Assert.Empty(await load.LostOnAsync(await cluster.SettledAsync()));
+    }
+
+    [Fact]
+    [Trait("Category", "versions")]
+    [ValuesOf("pgraft.config", "name", "value")]
+    [ValuesOf("pgraft.config_status", "node_id", "state", "pending_restart", "problem")]
+    [ValuesOf("pgraft.restart", "state", "reason")]
+    public async Task A_value_with_which_no_server_starts_takes_none_down()
+    {
+        var cluster = await StartAsync();
+        await SetAsync(cluster.Servers[1], "shared_preload_libraries", "pg_stat_statments,pgraft");
+
+        Assert.Matches("^stopped: node 2: .*statments", await cluster.RestartAsync(Patience));
+        await AnswersAsync(cluster.Servers[1], States, "restart pending,drift,restart pending");
+        Assert.Equal(
+            ["2|shared_preload_libraries|pg_stat_statments,pgraft"],
+            await cluster.Servers[1].RowsAsync(
+                "SELECT node_id, name, value FROM pgraft.config JOIN pgraft.config_status "
+                    + "ON pending_restart = name WHERE problem LIKE '%statments%'"));
+        Assert.StartsWith("stopped", await cluster.RestartAsync(), StringComparison.Ordinal);
+        await SetAsync(cluster.Servers[1], "restore_command", "pgbackrst %f");
+        await Task.WhenAll(cluster.Servers.Servers.Select(s => s.KillAsync()));
+        await Task.WhenAll(cluster.Servers.Servers.Select(s => s.StartAsync()));
+
+        var primary = await cluster.SettledAsync(Patience);
+        await AnswersAsync(primary, States, "drift,drift,drift");
+        await SetAsync(primary, "shared_preload_libraries", null);
+        await AnswersAsync(primary, States, "in force,in force,in force");
+    }
+
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_value_that_fails_only_in_recovery_gives_way_to_the_one_before()
+    {
+        var server = (await StartAsync(1)).Servers[1];
+        await server.ExecuteAsync("ALTER SYSTEM SET wal_level = logical");
+        await server.KillAsync();
+        await server.StartAsync();
+        await AnswersAsync(
+            server, "SELECT slot_name FROM pg_create_logical_replication_slot('s', 'pgoutput')",
+            "s");
+        await SetAsync(server, "wal_level", "replica");
+
+        await server.KillAsync();
+        await server.StartAsync();
+
+        await AnswersAsync(server, States, "drift");
+        await SetAsync(server, "wal_level", null);
+        await AnswersAsync(server, States, "in force");
+        await AnswersAsync(server, "SHOW wal_level", "logical");
+    }
+
+    [Fact]
+    public async Task Standbys_follow_a_primary_that_was_restarted_first()
+    {
+        var cluster = await StartAsync();
+        var primary = cluster.Servers[1];
+        await SetAsync(primary, "max_connections", "300");
+        await SetAsync(primary, "max_files_per_process", "999");
+        await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
+
+        await primary.KillAsync();
+        await primary.StartAsync();
+
+        await AllShowAsync(cluster, "max_connections", "300");
+        await cluster.FollowedAsync(primary, Patience);
+        await AllShowAsync(cluster, "max_files_per_process", "999");
+        await SetAsync(primary, "max_files_per_process", null);
+        await primary.ExecuteAsync("SELECT pgraft_maintenance(NULL)");
+        Assert.Equal("finished", await cluster.RestartAsync(Patience));
+        await AllShowAsync(cluster, "max_files_per_process", "1000");
+    }
+
+    [Fact]
+    public async Task What_would_harm_all_servers_is_refused()
+    {
+        var server = (await StartAsync(1)).Servers[1];
+        await SetAsync(server, "max_connections", "120");
+        await server.ExecuteAsync("GRANT EXECUTE ON FUNCTION pgraft_set_config TO pgraft_admin");
+        (string Arguments, string State)[] mistakes =
+        [
+            ("'work_men', '4MB'", "42704"), ("'work_mem', 'lots'", "22023"),
+            ("'port', '5433'", "22023"), ("'pgraft.node_id', '2'", "22023"),
+            ("'session_preload_libraries', 'x'", "22023"), ("'max_wal_senders', '0'", "22023"),
+            ("'shared_preload_libraries', 'x'", "22023"), ("'max_connections', NULL", "22023"),
+            (@"'archive_command', E'a\nb'", "22023"), ("'transaction_read_only', 'on'", "55P02"),
+            ("'log_filename', 'pg/%a.log'", "22023"), ("'recovery_end_command', 'x'", "22023"),
+            ("'archive_command', repeat('x', 20000)", "54000"),
+            ("'search_path', set_config('role', 'pgraft_admin', true)", "42501"),
+        ];
+        foreach (var (arguments, state) in mistakes)
+        {
+            var error = await Assert.ThrowsAsync<PostgresException>(
+                () => server.ExecuteAsync($"SELECT pgraft_set_config({arguments})"));
+            Assert.Equal((arguments, state), (arguments, error.SqlState));
+        }
+
+        server.Settings["pgraft.authenticate_members"] = "off";
+        await server.ReloadAsync();
+        await Poll.UntilAsync("an open port counts", async () => await Record.ExceptionAsync(
+            () => server.ExecuteAsync("SELECT pgraft_set_config('work_mem', NULL)"))
+            is PostgresException { SqlState: "55000" });
+    }
+
+    [Fact]
+    public async Task A_command_is_told_of_each_role_and_repeated_if_it_fails()
+    {
+        var cluster = await StartAsync();
+        var (first, second) = (cluster.Servers[1], cluster.Servers[2]);
+        Task ToldAsync(TestServer server, string role) => Poll.UntilAsync(
+            $"node {server.NodeId} is told {role}",
+            () => $"{server.DataDirectory}/../role" is var file && File.Exists(file)
+                && File.ReadAllText(file) == $"{role} %r\n");
+
+        await SetAsync(
+            first, "pgraft.role_change_command", "! mkdir ../tried && echo %r %%r >../role");
+        await Task.WhenAll(ToldAsync(first, "primary"), ToldAsync(second, "standby"));
+        await first.StopAsync();
+        await ToldAsync(first, "fenced");
+        var next = await cluster.PrimaryAsync();
+        await ToldAsync(next, "primary");
+        await cluster.Servers.Running().First(s => s != next).KillAsync();
+        await ToldAsync(next, "fenced");
+    }
+
+    private static Task SetAsync(TestServer server, string name, string? value) => Poll.UntilAsync(
+        $"{name} is set",
+        () => server.ScalarAsync<bool>(
+            "SELECT pgraft_set_config($1, $2::text)", name, (object?)value ?? DBNull.Value));
+
+    private static Task<string> AnswersAsync(TestServer server, string sql, string value) =>
+        Poll.UntilAsync(
+            $"{sql} is {value} on node {server.NodeId}", () => server.ScalarAsync<string>(sql),
+            shown => shown == value, Patience);
+
+    private static Task<string[]> AllShowAsync(ManagedCluster cluster, string name, string value) =>
+        Task.WhenAll(cluster.Servers.Servers.Select(s => AnswersAsync(s, $"SHOW {name}", value)));
+
+    private async Task<ManagedCluster> StartAsync(int size = 3)
+    {
+        var cluster = await ManagedCluster.StartAsync(size);
+        Keep(cluster.Servers);
+        return cluster;
+    }
+}
