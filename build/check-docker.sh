@@ -39,7 +39,7 @@ check_dockerfile()
     fi
 }
 
-# Three members, the same initial_cluster for all, no tab, nothing latest.
+# Three members, no tab, nothing latest.
 check_compose()
 {
     local members

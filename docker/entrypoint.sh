@@ -9,8 +9,8 @@
 # Kubernetes sets variables for every service, and those of a service named pgraft
 # begin in the same way: PGRAFT_PORT=tcp://10.0.0.7:7001.  They are passed over.
 #
-# CREATE EXTENSION is left to the user (or to a file in
-# /docker-entrypoint-initdb.d), because it is needed only where SQL is used.
+# With PGRAFT_MEMBERS the container first becomes a member of a managed cluster
+# (docs/containers.md).  Without it, CREATE EXTENSION and replication are left to the user.
 
 set -euo pipefail
 
@@ -33,12 +33,74 @@ is_of_a_service()
         ($1 == *_PORT && $2 =~ ^(tcp|udp|sctp)://) ]]
 }
 
+# The program has started it, and it is to be process 1.
+stop_server()
+{
+    local -a as_owner=()
+    [ "$(id -u)" -ne 0 ] || as_owner=(gosu postgres)
+    "${as_owner[@]}" pg_ctl stop --silent --timeout=3600 -D "$PGDATA"
+}
+
+# Status 1 is a server that takes no connections yet.
+others_that_answer()
+{
+    local host
+    for host in "${members[@]}"; do
+        if [ "$host" != "$address" ] && { pg_isready -q -h "$host" || [ $? -eq 1 ]; }; then
+            printf '%s\n' "$host"
+        fi
+    done
+}
+
+create_cluster()
+{
+    local invitation
+    docker-ensure-initdb.sh
+    invitation=$(pgraft init "${options[@]}" --name "${PGRAFT_CLUSTER_ID:-}")
+    stop_server
+    (umask 077 && printf '%s\n' "$invitation" >"$PGRAFT_TOKEN_FILE")
+}
+
+join_cluster()
+{
+    local host
+    printf 'pgraft: waiting for a token in %s, and for one of %s\n' "$PGRAFT_TOKEN_FILE" "${members[*]}" >&2
+    while :; do
+        for host in $([ ! -s "$PGRAFT_TOKEN_FILE" ] || others_that_answer); do
+            if pgraft join "$host" "${options[@]}" --token-file "$PGRAFT_TOKEN_FILE"; then
+                stop_server
+                return
+            fi
+        done
+        sleep 2
+    done
+}
+
+# A first member that has lost its volume must not begin a second, empty cluster.
+become_member()
+{
+    local address=${PGRAFT_ADDRESS:-$HOSTNAME}
+    local -a members options=(--yes -D "$PGDATA" --address "$address" --zone "${PGRAFT_ZONE:-}")
+    IFS=$', \t\r\n' read -r -d '' -a members <<<"$PGRAFT_MEMBERS" || :
+    : "${PGRAFT_TOKEN_FILE:?must name a file on a volume that all members share}"
+    trap 'exit 1' INT TERM
+    if [ "${members[0]}" = "$address" ] && [ ! -e "$PGRAFT_TOKEN_FILE" ] && [ -z "$(others_that_answer)" ]; then
+        create_cluster
+    else
+        join_cluster
+    fi
+}
+
 if [ "${1:-}" = postgres ] && ! asks_only "${2:-}"; then
     shift
     settings=(-c shared_preload_libraries=pgraft)
+    if [ -n "${PGRAFT_MEMBERS:-}" ]; then
+        grep -qs '"stage": "Done"' "${PGDATA%/}.pgraft/setup.json" || become_member
+        settings=()
+    fi
     passed_over=
     while IFS='=' read -r -d '' name value; do
-        if [[ $name != PGRAFT_* ]]; then
+        if [[ $name != PGRAFT_* || $name == PGRAFT_MEMBERS || $name == PGRAFT_TOKEN_FILE ]]; then
             continue
         elif is_of_a_service "$name" "$value"; then
             passed_over+=" $name"

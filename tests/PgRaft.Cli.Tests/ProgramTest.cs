@@ -27,6 +27,18 @@ public abstract class ProgramTest : IAsyncDisposable
         return site;
     }
 
+    private protected async Task<Site[]> NewHostsAsync()
+    {
+        var (network, reason) = await HostNetwork.TryCreateAsync(3);
+        Assert.SkipWhen(network is null, reason);
+        Owned.Push(network);
+        return
+        [
+            await NewSiteAsync(network.PlaceOf(1)), await NewSiteAsync(network.PlaceOf(2)),
+            await NewSiteAsync(network.PlaceOf(3)),
+        ];
+    }
+
     // A machine that runs several clusters keeps 3 s more easily than the default.
     private protected async Task<(Site Site, JsonNode Invitation)> NewClusterAsync(
         ServerPlace? place = null, params string[] options)

@@ -31,7 +31,9 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     public string[] OldData => Directory.GetDirectories(root, "data.old.*");
 
-    private string[] OnHost =>
+    public string Address => place.Address;
+
+    public string[] OnHost =>
         place.NetworkNamespace is { } name ? ["ip", "netns", "exec", name] : [];
 
     /// <param name="invitation">What init or token has printed.</param>
@@ -104,12 +106,12 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
         }
     }
 
-    public async Task<string> SqlAsync(string sql) => (await Command.RunAsync(
-        "env",
-        [
-            .. OnHost, $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", "@pgraft", "-p", $"{Port}",
-            "-U", TestRun.SuperUser, "-c", sql,
-        ])).Trim();
+    public async Task<string> SqlAsync(string sql) =>
+        (await Command.RunAsync("env", Psql(sql))).Trim();
+
+    /// <summary>The answer, or the error.</summary>
+    public async Task<string> TrySqlAsync(string sql) =>
+        (await Command.TryRunAsync("env", Psql(sql))).Output.Trim();
 
     public Task PgCtlAsync(params string[] arguments) => Command.RunAsync(
         "env",
@@ -145,6 +147,12 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
         ServerProcesses.KillBelow(root);
         Removal.Remove(root);
     }
+
+    private string[] Psql(string sql) =>
+    [
+        .. OnHost, $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", "@pgraft", "-p", $"{Port}",
+        "-U", TestRun.SuperUser, "-c", sql,
+    ];
 
     private static async Task<string[]> CuttingAsync(string name) =>
     [
