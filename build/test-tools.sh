@@ -38,15 +38,21 @@ packages_missing()
     if [ "$chosen" != everyday ] && needs_tools_of cluster; then
         [ -x /usr/bin/chromium ] || printf 'chromium\n'
     fi
+    if [ "$chosen" != everyday ] && needs_tools_of cli; then
+        [ -x /usr/bin/python3 ] || printf 'python3\n'
+    fi
     if needs_tools_of verify; then
         command -v shellcheck >/dev/null || printf 'shellcheck\n'
     fi
 }
 
-# What watches pgraft in tests.
+# What watches pgraft in tests, and what it takes over from.
 servers_missing()
 {
     local tool
+    if [ "$chosen" != everyday ] && needs_tools_of cli && [ ! -x "$TOOLS/usr/bin/patroni" ]; then
+        printf '%s\n' python3-pysyncobj patroni
+    fi
     [ "$chosen" != everyday ] && needs_tools_of cluster server || return 0
     for tool in prometheus haproxy pgbouncer; do
         [ -x "/usr/bin/$tool" ] || [ -x "/usr/sbin/$tool" ] ||

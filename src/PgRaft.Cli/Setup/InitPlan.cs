@@ -32,7 +32,7 @@ internal sealed class InitPlan(
         ("backup_label", "this data is a backup", "Recover it first."),
         (
             "patroni.dynamic.json", "Patroni manages this server",
-            "If it no longer does, remove patroni.dynamic.json from the data directory."),
+            "See from-patroni.md. If it no longer does, remove patroni.dynamic.json."),
     ];
 
     private static readonly (string Condition, string Problem, string Hint)[] Obstacles =
