@@ -32,6 +32,7 @@
 
 /* How long a query may hold up a change of roles. */
 #define CONFLICT_MS 50
+#define LASTING_CONFLICT_MS 250
 
 #define WAIT_CLASS(event) ((event) & 0xFF000000U)
 
@@ -106,14 +107,16 @@ is_conflict(uint32 event)
 /*
  * A query on a standby may hold up replay for max_standby_streaming_delay, 30 s by
  * default, and with it a change of the primary.  It is ended as PostgreSQL would end
- * it then.
+ * it then.  Replay also waits for a transaction that has had a snapshot and has none now,
+ * so a conflict that lasts ends all.
  */
 static void
 end_conflicting_queries(void)
 {
 	static int64 since_ms = 0;
 	uint32		event = startup_wait_event();
-	TransactionId limit = WAIT_CLASS(event) == PG_WAIT_LOCK ? InvalidTransactionId :
+	bool		is_lasting = pgraft_boot_ms() - since_ms >= LASTING_CONFLICT_MS;
+	TransactionId limit = WAIT_CLASS(event) == PG_WAIT_LOCK || is_lasting ? InvalidTransactionId :
 		XidFromFullTransactionId(ReadNextFullTransactionId());
 	bool		is_due = is_promoting ||
 		pgraft_pack_role(pgraft_role) != pg_atomic_read_u64(&pgraft_shared()->gate.role);

@@ -189,6 +189,32 @@ public sealed class BadStandbyTests : ServerTest
         await Assert.ThrowsAnyAsync<Npgsql.NpgsqlException>(() => reader.ExecuteAsync("SELECT 1"));
     }
 
+    // Replay waits for the end of the transaction, also if that has no snapshot any more.
+    [Fact]
+    public async Task So_is_a_transaction_that_has_given_up_its_snapshot_too_late()
+    {
+        var cluster = await ManagedCluster.StartAsync(
+            configure: s => s.Settings["max_standby_streaming_delay"] = "-1",
+            prepare: p => p.ExecuteAsync("CREATE TABLE report AS SELECT 1 AS i"));
+        Keep(cluster.Servers);
+        var (old, standbys) = (cluster.Servers[1], cluster.Servers.Servers.Skip(1).ToArray());
+        await using var second = await standbys[0].OpenAsync();
+        await using var third = await standbys[1].OpenAsync();
+        const string Read = "BEGIN; DECLARE c CURSOR FOR SELECT 1";
+        await Task.WhenAll(second.ExecuteAsync(Read), third.ExecuteAsync(Read));
+        await old.ExecuteAsync("DELETE FROM report");
+        await old.ExecuteAsync("VACUUM (TRUNCATE off) report");
+        await Task.WhenAll(standbys.Select(s => Poll.UntilAsync(
+            "replay waits",
+            () => s.ScalarAsync<bool>("SELECT count(*) > 0 FROM pg_stat_activity "
+                + "WHERE wait_event = 'RecoveryConflictSnapshot'"))));
+        await Task.WhenAll(second.ExecuteAsync("CLOSE c"), third.ExecuteAsync("CLOSE c"));
+
+        await old.KillAsync();
+
+        Assert.NotSame(old, await cluster.PrimaryAsync());
+    }
+
     [Fact]
     public async Task A_slow_promotion_cancels_no_query_that_is_not_in_its_way()
     {

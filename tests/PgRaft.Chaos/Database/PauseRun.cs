@@ -145,7 +145,9 @@ internal sealed class PauseRun(
     private async Task<Func<Task>> SwitchOverAsync(TestServer primary)
     {
         var target = cluster.Servers.Servers.First(s => s != primary);
-        await target.ExecuteAsync(FormattableString.Invariant(
+
+        // On a standby the call itself may be in the way of replay, and is cancelled then.
+        await primary.ExecuteAsync(FormattableString.Invariant(
             $"SELECT pgraft_switchover({target.NodeId})"));
         return () => Task.CompletedTask;
     }
