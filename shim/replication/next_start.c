@@ -17,10 +17,17 @@
 #include "replication/replication.h"
 
 #include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "common/hashfn.h"
 #include "libpq/pqsignal.h"
+#include "postmaster/postmaster.h"
 #include "storage/fd.h"
+#include "storage/pg_shmem.h"
+#include "utils/pidfile.h"
+
+#define CHILDREN_LIMIT_S 30
 
 /* In data_dir. */
 #define PENDING "settings.pending"
@@ -154,6 +161,24 @@ try_pending(const char *text)
 		pgraft_start_for_promotion();
 }
 
+/* After a failure early in its start a postmaster leaves its children to notice its end. */
+static void
+wait_for_children(void)
+{
+	const char *line = pgraft_read_small_file("postmaster.pid");
+	unsigned long key;
+	unsigned long id;
+
+	close(postmaster_alive_fds[POSTMASTER_FD_OWN]);
+	for (int number = 1; number < LOCK_FILE_LINE_SHMEM_KEY && line[0] != '\0'; line++)
+		number += line[0] == '\n';
+	if (sscanf(line, "%lu %lu", &key, &id) == 2)
+		for (int i = 0; i < CHILDREN_LIMIT_S && PGSharedMemoryIsInUse(key, id); i++)
+			pgraft_pause(1);
+	while (waitpid(-1, NULL, WNOHANG) > 0)
+		;
+}
+
 /* on_proc_exit callback: the startup process has ended for a new setting, or for higher limits. */
 static void
 start_again(int code, Datum arg)
@@ -161,6 +186,7 @@ start_again(int code, Datum arg)
 	if (code == 0 || pgraft_is_shutting_down() || !(is_unconfirmed() || pgraft_has_met_higher_limits()))
 		return;
 	(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);
+	wait_for_children();
 	pgraft_replace_postmaster();
 }
 
