@@ -18,7 +18,6 @@
 
 #include <signal.h>
 
-#include "common/controldata_utils.h"
 #include "postmaster/bgwriter.h"
 
 #define SHARED "pgraft.shared_settings"
@@ -81,11 +80,10 @@ is_taken(const ConfigVariable *item, struct config_generic *setting, GucContext 
 static bool
 may_lower(const char *name, int value)
 {
-	bool		is_crc_right;
-	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
+	ControlFileData *control = pgraft_read_control(".");
 	TimeLineID	timeline;
 
-	if (!is_crc_right || pgraft_limit_in(control, name) > value)
+	if (control == NULL || pgraft_limit_in(control, name) > value)
 		return false;
 	(void) GetXLogReplayRecPtr(&timeline);
 	RequestCheckpoint(CHECKPOINT_IMMEDIATE);

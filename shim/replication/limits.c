@@ -93,7 +93,7 @@ void
 pgraft_fit_limits(void)
 {
 	bool		is_for_promotion = getenv(FOR_PROMOTION) != NULL;
-	ControlFileData *control = pgraft_read_control(".");
+	ControlFileData *control;
 	const char *name;
 
 	(void) unsetenv(FOR_PROMOTION);
@@ -106,6 +106,7 @@ pgraft_fit_limits(void)
 		EnableHotStandby = false;
 		return;
 	}
+	control = pgraft_read_control(".");
 	while ((name = find_low_limit(control)) != NULL)
 	{
 		SetConfigOption(name, psprintf("%d", pgraft_limit_in(control, name)), PGC_POSTMASTER, PGC_S_OVERRIDE);

@@ -104,8 +104,7 @@ internal sealed class Init(SetupOptions options, LocalServer server, Output outp
     private bool HasPgraft(InitPlan plan)
     {
         using var session = server.Postmaster is null || server.IsStopping ? null : plan.Open();
-        return session?.IsTrue(
-            "EXISTS (SELECT FROM pg_settings WHERE name = 'pgraft.port')") == true;
+        return session?.IsTrue(InitPlan.IsLoaded) == true;
     }
 
     private void CreateCluster(InitPlan plan, ServerControl control)

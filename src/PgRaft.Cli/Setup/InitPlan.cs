@@ -5,12 +5,16 @@ using System.Net;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Setup;
 
 internal sealed class InitPlan(
     SetupOptions options, LocalServer server, Installation installation, Output output)
 {
+    /// <summary>In SQL: whether the server has loaded pgraft.</summary>
+    public const string IsLoaded = "EXISTS (SELECT FROM pg_settings WHERE name = 'pgraft.port')";
+
     private const int Senders = 10;
     private const int Workers = 8;
     private const string ByHand =
@@ -44,8 +48,7 @@ internal sealed class InitPlan(
             "pgraft 1.2 is not installed for this PostgreSQL",
             "Install the package for its version."),
         (
-            "EXISTS (SELECT FROM pg_settings WHERE name = 'pgraft.port') "
-                + "OR EXISTS (SELECT FROM pg_file_settings WHERE name ILIKE 'pgraft.%')",
+            IsLoaded + " OR EXISTS (SELECT FROM pg_file_settings WHERE name ILIKE 'pgraft.%')",
             "this server has a configuration for pgraft already",
             "A cluster that was set up by hand stays so. To begin again, remove "
                 + "pgraft's settings."),
@@ -142,8 +145,7 @@ internal sealed class InitPlan(
     }
 
     private static string WithPgraft(string libraries) =>
-        libraries.Split(',').Any(
-            l => Path.GetFileNameWithoutExtension(l.Trim(' ', '"')) == "pgraft")
+        ClusterSettings.ListsPgraft(libraries)
             ? libraries
             : $"{libraries.Trim()},pgraft".TrimStart(',');
 

@@ -87,7 +87,7 @@ internal sealed class Undo(LocalServer server, Output output)
         try
         {
             using var session = Session.OpenLocal(server, Session.Patient);
-            hasLoaded |= session.IsTrue("'pgraft.port' IN (SELECT name FROM pg_settings)");
+            hasLoaded |= session.IsTrue(InitPlan.IsLoaded);
             ClusterRoles.Drop(session);
         }
         catch (CommandException e)

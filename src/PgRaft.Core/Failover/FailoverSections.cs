@@ -24,7 +24,7 @@ internal static class FailoverSections
     private const byte AutomaticStandbys = 1;
     private const byte ChosenFailoverAfter = 2;
 
-    private delegate T ItemReader<T>(ref ByteReader reader);
+    public delegate T ItemReader<T>(ref ByteReader reader);
 
     public static void Write(ByteWriter bytes, FailoverState state)
     {
@@ -86,7 +86,7 @@ internal static class FailoverSections
         };
     }
 
-    private static void WriteAll<T>(
+    public static void WriteAll<T>(
         ByteWriter bytes, IReadOnlyList<T> all, Action<ByteWriter, T> write)
     {
         bytes.Byte(all.Count);
@@ -96,10 +96,11 @@ internal static class FailoverSections
         }
     }
 
-    private static T[] ReadAll<T>(ref ByteReader reader, byte most, ItemReader<T> read)
+    public static T[] ReadAll<T>(
+        ref ByteReader reader, byte most, ItemReader<T> read, int least = 1)
     {
         var all = new T[reader.Byte(most)];
-        reader.Require(all.Length > 0);
+        reader.Require(all.Length >= least);
         for (int i = 0; i < all.Length; i++)
         {
             all[i] = read(ref reader);
@@ -108,7 +109,7 @@ internal static class FailoverSections
         return all;
     }
 
-    private static int ReadId(ref ByteReader reader) => reader.UInt16(Limits.MinNodeId);
+    public static int ReadId(ref ByteReader reader) => reader.UInt16(Limits.MinNodeId);
 
     private static void Write(ByteWriter bytes, Resumption resumption)
     {

@@ -18,6 +18,7 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
 {
     // What the database survives is worked out at most so often.
     private const int StatusMs = 200;
+    private const int AskLimitMs = 1000;
 
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
@@ -95,11 +96,13 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
     /// </summary>
     public async ValueTask<DatabaseAnswer> AskAsync(DatabaseReport report, CancellationToken token)
     {
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(token);
+        limit.CancelAfter(AskLimitMs);
         if (node.Status.Role == NodeRole.Leader)
         {
             // It hands over only to a member of this release.
             _isLeaderCurrent = true;
-            return await AnswerAsync(report, token).ConfigureAwait(false);
+            return await AnswerAsync(report, limit.Token).ConfigureAwait(false);
         }
 
         if (node.Status.Term == Volatile.Read(ref _chosenTerm))
@@ -107,7 +110,8 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
             report = report with { HasChosenLeader = true };
         }
 
-        var answer = await ReportExchange.SendAsync(node, report, token).ConfigureAwait(false);
+        var answer = await ReportExchange.SendAsync(node, report, limit.Token)
+            .ConfigureAwait(false);
         _isLeaderCurrent = answer.Status is not null;
         lock (_gate)
         {

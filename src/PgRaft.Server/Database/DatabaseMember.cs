@@ -17,7 +17,6 @@ internal sealed class DatabaseMember(
     NodeOptions nodeOptions, string databaseDirectory, DatabaseOptions options, ILogger logger)
     : IAsyncDisposable
 {
-    private const int AskLimitMs = 1000;
     private const int RetryMs = 80;
     private const int LeaveLimitMs = 2000;
 
@@ -208,7 +207,7 @@ internal sealed class DatabaseMember(
             }
 
             _shown = input.Server;
-            var answer = await AskAsync(ask.Report).ConfigureAwait(false);
+            var answer = await leader.AskAsync(ask.Report, _stopping.Token).ConfigureAwait(false);
             foreach (var last in _member.OnAnswer(answer, state.Failover))
             {
                 await ExecuteAsync(last).ConfigureAwait(false);
@@ -239,8 +238,8 @@ internal sealed class DatabaseMember(
         if (!IsIdle)
         {
             var input = await ReadInputAsync(state.Failover).ConfigureAwait(false);
-            await AskAsync(MemberReport.Of(SelfId, input) with { IsOff = true })
-                .ConfigureAwait(false);
+            var report = MemberReport.Of(SelfId, input) with { IsOff = true };
+            await leader.AskAsync(report, _stopping.Token).ConfigureAwait(false);
             _hasReportedDisabled = true;
         }
     }
@@ -264,12 +263,5 @@ internal sealed class DatabaseMember(
         {
             _member.OnFailure(failure);
         }
-    }
-
-    private async Task<DatabaseAnswer> AskAsync(DatabaseReport report)
-    {
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
-        limit.CancelAfter(AskLimitMs);
-        return await leader.AskAsync(report, limit.Token).ConfigureAwait(false);
     }
 }

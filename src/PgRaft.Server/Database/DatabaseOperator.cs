@@ -113,6 +113,7 @@ internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
     /// <summary>Returns when each server that is up has compared its settings.</summary>
     public async Task SetConfigAsync(string name, string? value, CancellationToken token)
     {
+        // Throws for a bad setting now, and not only after the wait for the members' reports.
         _ = leader.RequireManaged().Settings.With(name, value);
         var (state, order) = await OnceHeardAsync(o => o.SetConfig(name, value), token)
             .ConfigureAwait(false);

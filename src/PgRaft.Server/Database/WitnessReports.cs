@@ -11,8 +11,6 @@ namespace PgRaft.Server.Database;
 internal sealed class WitnessReports(
     int selfId, DatabaseLeader leader, Func<DatabaseOptions> options, ILogger logger)
 {
-    private const int AskLimitMs = 1000;
-
     private readonly RepeatedError _error = new(logger);
 
     public async Task RunAsync(CancellationToken stopping)
@@ -29,14 +27,12 @@ internal sealed class WitnessReports(
 
     private async Task ReportAsync(CancellationToken stopping)
     {
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        limit.CancelAfter(AskLimitMs);
         try
         {
             string? zone = options().Zone is { Length: > 0 } named
                 ? Words.OneLine(named, FailoverState.MostZoneBytes)
                 : null;
-            await leader.AskAsync(MemberReport.OfWitness(selfId, leader.State, zone), limit.Token)
+            await leader.AskAsync(MemberReport.OfWitness(selfId, leader.State, zone), stopping)
                 .ConfigureAwait(false);
             _error.End();
         }

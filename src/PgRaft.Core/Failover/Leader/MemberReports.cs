@@ -38,6 +38,10 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     public static bool IsStalling(FailoverState state, DatabaseReport report) =>
         report.StalledMs + Permits.LengthMs(state) > state.FailoverAfterMs;
 
+    /// <summary>Stale for a member that has not reported any.</summary>
+    public SettingsState SettingsOf(int nodeId) =>
+        this[nodeId]?.Report.Settings ?? new(0, SettingsMarks.Stale);
+
     /// <summary>Keeps a report, unless a later one has overtaken it.</summary>
     public void Add(DatabaseReport report, FailoverState? state, long nowMs)
     {

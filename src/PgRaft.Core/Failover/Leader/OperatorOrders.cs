@@ -133,7 +133,7 @@ public readonly struct OperatorOrders(
                 m.NodeId,
                 m.IsLeftAlone || atMs - m.HeardMs > present.FailoverAfterMs
                     ? (SettingsState?)null
-                    : reports[m.NodeId]?.Report.Settings ?? new(0, SettingsMarks.Stale))),
+                    : reports.SettingsOf(m.NodeId))),
         ];
     }
 

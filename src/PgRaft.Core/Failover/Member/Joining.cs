@@ -95,20 +95,32 @@ internal sealed class Joining(Roles roles, Draining draining)
     }
 
     /// <summary>For a server that could follow as it is; null = it does so.</summary>
-    public Move? RestartForSettings(in Turn turn, int selfId) =>
-        turn.IsPrimary || !turn.State.IsSteady || turn.Server.HasSettingsError
-            || turn.State.Revision < turn.Answer.Revision ? null
-        : StandbyRestart.IsOrdered(turn, selfId) ? Restart(turn, JoinKind.Follow)
-        : !StandbyRestart.IsNeeded(turn) ? null
-        : (turn.Answer.MayRestartForRejoin
+    public Move? RestartForSettings(in Turn turn, int selfId)
+    {
+        if (turn.IsPrimary || !turn.State.IsSteady || turn.Server.HasSettingsError
+            || turn.State.Revision < turn.Answer.Revision)
+        {
+            return null;
+        }
+
+        if (StandbyRestart.IsOrdered(turn, selfId))
+        {
+            return Restart(turn, JoinKind.Follow);
+        }
+
+        if (!StandbyRestart.IsNeeded(turn))
+        {
+            return null;
+        }
+
+        var move = turn.Answer.MayRestartForRejoin
             ? Restart(turn, JoinKind.Follow)
             : new Move(MemberPhase.Joining)
             {
                 Note = "waiting to restart until the others form a majority",
-            }) with
-        {
-            WantsToRejoin = true,
-        };
+            };
+        return move with { WantsToRejoin = true };
+    }
 
     private static Move Busy(MemberOrder? order, string? reason = null) =>
         new(MemberPhase.Joining, order, reason, IsBusy: true);

@@ -58,6 +58,10 @@ public sealed record ClusterSettings(long Revision, IReadOnlyList<ClusterSetting
     public static bool IsAllowed(ClusterSetting setting) =>
         WhyNot(setting.Name, setting.Value) is null;
 
+    /// <summary>Whether a value of shared_preload_libraries loads pgraft.</summary>
+    public static bool ListsPgraft(string libraries) => libraries.Split(',').Any(
+        library => Path.GetFileNameWithoutExtension(library.Trim(' ', '"')) == "pgraft");
+
     /// <summary>With another value; null = without the setting. The same object if that is so.
     /// </summary>
     public ClusterSettings With(string name, string? value)
@@ -103,9 +107,7 @@ public sealed record ClusterSettings(long Revision, IReadOnlyList<ClusterSetting
 
     private static string? WhyNotValue(string name, string value) => name switch
     {
-        "shared_preload_libraries" when !value.Split(',').Any(
-            library => Path.GetFileNameWithoutExtension(library.Trim(' ', '"')) == "pgraft") =>
-            "The list must have pgraft.",
+        "shared_preload_libraries" when !ListsPgraft(value) => "The list must have pgraft.",
         "max_wal_senders" or "max_replication_slots"
             when !(int.TryParse(value, out int number) && number >= 10) =>
             "Standbys and their copies need at least 10.",

@@ -12,7 +12,6 @@ internal sealed class RollingRestart(
     // A restart must not continue hours later, when a server is back.
     private const int WaitLimitMs = 600_000;
 
-    // A leader that was just elected has heard all that are up by then.
     private IEnumerable<MemberObservation> Heard => seen.Members.Where(m => seen.Hears(state, m));
 
     private bool HasSwitched => plan.FormerPrimary != 0;
@@ -32,8 +31,7 @@ internal sealed class RollingRestart(
 
     private static LeaderOrder Wait(string reason) => new(Reason: reason);
 
-    private SettingsState Of(int nodeId) =>
-        reports[nodeId]?.Report.Settings ?? new(0, SettingsMarks.Stale);
+    private SettingsState Of(int nodeId) => reports.SettingsOf(nodeId);
 
     private LeaderOrder Propose(RestartPlan next) =>
         LeaderOrder.Propose(state, state with { Restart = next }, null);

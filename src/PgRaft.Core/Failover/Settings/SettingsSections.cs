@@ -5,6 +5,8 @@
 //        | u16 node_id | u64 token | text failure | u8 count | u16 done…        restart
 //
 // Threading: pure. Failure: as FailoverStateFormat.
+using static PgRaft.Core.Failover.FailoverSections;
+
 namespace PgRaft.Core.Failover;
 
 internal static class SettingsSections
@@ -24,12 +26,7 @@ internal static class SettingsSections
 
         bytes.Byte(Settings);
         bytes.Int64(settings.Revision);
-        bytes.Byte(settings.All.Count);
-        foreach (var (name, value) in settings.All)
-        {
-            bytes.Text(name);
-            bytes.LongText(value);
-        }
+        WriteAll(bytes, settings.All, Write);
     }
 
     public static void Write(ByteWriter bytes, RestartPlan? plan)
@@ -46,29 +43,12 @@ internal static class SettingsSections
         bytes.UInt16(plan.NodeId);
         bytes.Int64((long)plan.Token);
         bytes.Text(plan.Failure);
-        bytes.Byte(plan.Done.Count);
-        foreach (int id in plan.Done)
-        {
-            bytes.UInt16(id);
-        }
+        WriteAll(bytes, plan.Done, (b, id) => b.UInt16(id));
     }
 
-    public static ClusterSettings ReadSettings(ref ByteReader reader)
-    {
-        if (!reader.Skips(Settings))
-        {
-            return ClusterSettings.None;
-        }
-
-        long revision = reader.Int64(1);
-        var all = new ClusterSetting[reader.Byte(byte.MaxValue)];
-        for (int i = 0; i < all.Length; i++)
-        {
-            all[i] = new(reader.Text(ClusterSettings.MostNameBytes), reader.LongText());
-        }
-
-        return new(revision, all);
-    }
+    public static ClusterSettings ReadSettings(ref ByteReader reader) => reader.Skips(Settings)
+        ? new(reader.Int64(1), ReadAll(ref reader, byte.MaxValue, ReadSetting, least: 0))
+        : ClusterSettings.None;
 
     public static RestartPlan? ReadRestart(ref ByteReader reader)
     {
@@ -78,7 +58,7 @@ internal static class SettingsSections
         }
 
         int flags = reader.Byte(Running | ForAll | ForPromotion);
-        var plan = new RestartPlan
+        return new RestartPlan
         {
             IsRunning = (flags & Running) != 0,
             IsForAll = (flags & ForAll) != 0,
@@ -87,13 +67,16 @@ internal static class SettingsSections
             NodeId = reader.UInt16(0),
             Token = (ulong)reader.Int64(long.MinValue),
             Failure = reader.Text(byte.MaxValue),
+            Done = ReadAll(ref reader, byte.MaxValue, ReadId, least: 0),
         };
-        int[] done = new int[reader.Byte(byte.MaxValue)];
-        for (int i = 0; i < done.Length; i++)
-        {
-            done[i] = reader.UInt16(Limits.MinNodeId);
-        }
-
-        return plan with { Done = done };
     }
+
+    private static void Write(ByteWriter bytes, ClusterSetting setting)
+    {
+        bytes.Text(setting.Name);
+        bytes.LongText(setting.Value);
+    }
+
+    private static ClusterSetting ReadSetting(ref ByteReader reader) =>
+        new(reader.Text(ClusterSettings.MostNameBytes), reader.LongText());
 }
