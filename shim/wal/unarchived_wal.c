@@ -7,7 +7,8 @@
  *
  * - A former primary goes on archiving as a standby.  Its postmaster starts the archiver,
  *   and its checkpointer keeps the files, as with archive_mode = always; all other
- *   processes keep "on".  The files outlast a rewind or a copy as hard links.
+ *   processes keep "on".  The files outlast a rewind or a copy as hard links.  With an
+ *   empty data_dir it could be a copy, so it only keeps them until it is a member again.
  * - A new primary marks all WAL that it has of earlier timelines as ready, because the
  *   former one may never return.
  *
@@ -54,6 +55,9 @@
  * primary tries that with its history file, right after the archive has taken it.
  */
 const char *const pgraft_archive_script =
+	"if [ -e standby.signal ] && [ ! -e \"$PGRAFT_MEMBER_DIR/" INHERITED "\" ]; then\n"
+	"  echo \"pgraft: $1 is not archived before this server is a member of its cluster\" >&2; exit 1\n"
+	"fi\n"
 	"waits=50\n"
 	"while [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_UNREGISTERED_FILE "\" ] && [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_RECORD_FILE "\" ] &&\n"
 	"  [ ! -e standby.signal ] && [ ! -e " PGRAFT_RECOVERED_FILE " ]; do\n"
@@ -210,6 +214,35 @@ take_back_unarchived(void)
 	(void) rmdir(KEPT);
 }
 
+static bool
+is_of_foreign_timeline(const char *name)
+{
+	TimeLineID	timeline;
+
+	return sscanf(name, "%8X", &timeline) == 1 &&
+		pgraft_is_foreign_timeline(timeline, !pgraft_has_history(timeline) ? InvalidXLogRecPtr :
+								   ((TimeLineHistoryEntry *) linitial(readTimeLineHistory(timeline)))->begin);
+}
+
+/*
+ * Leftovers that have waited for the member's files.  The old ones, which are gone, told
+ * whether this server was promoted by hand.  The list lets the script archive.
+ */
+static void
+adopt_leftovers(void)
+{
+	ListCell   *cell;
+
+	if (pgraft_has_file(pgraft_in_data_dir(INHERITED)) || !pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
+		return;
+	foreach(cell, pgraft_list_ready_wal())
+		if (is_of_foreign_timeline(lfirst(cell)))
+			XLogArchiveForceDone(lfirst(cell));
+	take_back_unarchived();
+	write_list(INHERITED, "", pgraft_list_ready_wal());
+	PgArchWakeup();
+}
+
 /*
  * Before each recovery.  What is ready in a copy, also one of pg_rewind's, is the business of
  * the server that it comes from: if this one came first, that one's command might refuse it.
@@ -230,11 +263,12 @@ pgraft_prepare_archiver(void)
 			XLogArchiveForceDone(lfirst(cell));
 
 	/* A data_dir that the core has not set up must stay empty. */
-	if (!pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
-		return;
-	take_back_unarchived();
-	pgraft_share_leftovers();
-	if (pgraft_list_ready_wal() == NIL)
+	if (pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
+	{
+		take_back_unarchived();
+		pgraft_share_leftovers();
+	}
+	if (pgraft_list_ready_wal() == NIL && !pgraft_has_file(KEPT))
 		return;
 	if (is_checkpointer_told == NULL)
 	{
@@ -339,6 +373,8 @@ pgraft_count_unarchived(bool is_primary, uint64 role)
 
 	if (!XLogArchivingActive() || !(is_primary || has_leftovers || XLogArchivingAlways()))
 		return 0;
+	if (has_leftovers)
+		adopt_leftovers();
 	if (now_ms - counted_ms < COUNT_MS)
 		return count;
 	counted_ms = now_ms;

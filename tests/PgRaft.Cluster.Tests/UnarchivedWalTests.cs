@@ -55,20 +55,7 @@ public sealed class UnarchivedWalTests : ServerTest
     {
         var cluster = await StartAsync(canRestore: true);
         var old = cluster.Servers[1];
-        string[] waiting = await FillAsync(old, segments: 2);
-        await old.ExecuteAsync("INSERT INTO probe VALUES (1)");
-        await cluster.FollowedAsync(old);
-        await old.KillAsync();
-        var next = await cluster.PrimaryAsync();
-
-        // From now on only the former primary has them.
-        foreach (string name in waiting)
-        {
-            string status = Path.Combine(next.DataDirectory, "pg_wal", "archive_status", name);
-            await Poll.UntilAsync($"{name} is inherited", () => File.Exists($"{status}.ready"));
-            File.Delete($"{status}.ready");
-            File.Delete(Path.Combine(next.DataDirectory, "pg_wal", name));
-        }
+        string[] waiting = await KillWithTheOnlyCopyAsync(cluster, old);
 
         // It writes a checkpoint of its own, and has diverged then.
         await old.TryStartAsync();
@@ -77,6 +64,34 @@ public sealed class UnarchivedWalTests : ServerTest
 
         await ArchivedAsync(waiting);
         Assert.Contains("making this server a standby", old.Log(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task What_waits_on_a_former_primary_is_archived_once_its_member_is_replaced()
+    {
+        const string Foreign = "000000090000000000000001";
+        var cluster = await StartAsync(canRestore: true);
+        var old = cluster.Servers[1];
+        string[] waiting = await KillWithTheOnlyCopyAsync(cluster, old);
+        var replacement = new MemberReplacement(old, cluster.Servers.Running, Patience);
+        await replacement.RemoveAsync();
+        Directory.Delete(old.DirectoryBeside, recursive: true);
+        await Command.TryRunAsServerUserAsync(
+            "sh", "-c",
+            "cd \"$0\" && touch standby.signal pg_wal/$1 pg_wal/archive_status/$1.ready",
+            old.DataDirectory, Foreign);
+        File.Delete(OutageOf(old));
+
+        // Until it is added, it could be a copy.
+        await old.StartAsync();
+        await old.WaitForLogAsync("is not archived before this server is a member");
+        await replacement.AddAsync();
+
+        await ArchivedAsync(waiting);
+        await Poll.UntilAsync("nothing waits", () => !File.Exists(
+            Path.Combine(old.DataDirectory, "pg_wal", "archive_status", $"{Foreign}.ready")));
+        Assert.False(File.Exists(Path.Combine(_archive.Location, Foreign)));
     }
 
     // As a pg_rewind leaves it that has lost its source.
@@ -111,6 +126,26 @@ public sealed class UnarchivedWalTests : ServerTest
         }
 
         return names;
+    }
+
+    // Returns the segments that wait on it. Its successor lacks them, as one that was just copied.
+    private static async Task<string[]> KillWithTheOnlyCopyAsync(
+        ManagedCluster cluster, TestServer primary)
+    {
+        string[] waiting = await FillAsync(primary, segments: 2);
+        await primary.ExecuteAsync("INSERT INTO probe VALUES (1)");
+        await cluster.FollowedAsync(primary);
+        await primary.KillAsync();
+        var next = await cluster.PrimaryAsync();
+        foreach (string name in waiting)
+        {
+            string status = Path.Combine(next.DataDirectory, "pg_wal", "archive_status", name);
+            await Poll.UntilAsync($"{name} is inherited", () => File.Exists($"{status}.ready"));
+            File.Delete($"{status}.ready");
+            File.Delete(Path.Combine(next.DataDirectory, "pg_wal", name));
+        }
+
+        return waiting;
     }
 
     private Task ArchivedAsync(string[] names) => _archive.WaitForAsync(names, Patience);
