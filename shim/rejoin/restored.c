@@ -26,6 +26,19 @@ is_backup(void)
 		strstr(label, "\nLABEL: " PGRAFT_CLONE_LABEL "\n") == NULL;
 }
 
+static bool
+was_primary(void)
+{
+	return pgraft_was_primary_since(1) && !pgraft_exists("backup_label") &&
+		!pgraft_exists(pgraft_in_data_dir(RESTORED));
+}
+
+static bool
+would_start_writing(void)
+{
+	return pgraft_manage_replication && !pgraft_exists("standby.signal") && !pgraft_is_recovered();
+}
+
 /*
  * Without standby.signal a standby, or old data of any server, would write WAL of its own
  * on the cluster's timeline, and nothing would tell it from the primary's.  Only the
@@ -35,11 +48,7 @@ is_backup(void)
 static void
 begin_as_standby(bool is_older)
 {
-	bool		was_primary = pgraft_was_primary_since(1) && !pgraft_exists("backup_label") &&
-		!pgraft_exists(pgraft_in_data_dir(RESTORED));
-
-	if (!pgraft_manage_replication || !(pgraft_has_role() || is_older) || was_primary ||
-		pgraft_exists("standby.signal") || pgraft_is_recovered())
+	if (!would_start_writing() || !(pgraft_has_role() || is_older) || was_primary())
 		return;
 	if (!pgraft_create_empty("standby.signal"))
 		ereport(FATAL, (errmsg("pgraft: could not create standby.signal: %m")));
@@ -61,6 +70,8 @@ pgraft_check_restored_data(void)
 				(errmsg("pgraft: this server's data lacks WAL that it had before, up to %X/%X",
 						LSN_FORMAT_ARGS(marked)),
 				 errdetail("The data was put back from a backup, a snapshot or a copy. The cluster does not count on this server until it has caught up.")));
+	else if (is_member && would_start_writing() && was_primary())
+		is_older = pgraft_is_archive_ahead();
 	if ((is_older || (is_member && is_backup())) && !pgraft_create_empty(pgraft_in_data_dir(RESTORED)))
 		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
 	begin_as_standby(is_older);

@@ -15,8 +15,7 @@
  */
 #include "wal/wal.h"
 
-/* For the archiver: where it restores a file to, and a %r that permits no cleanup. */
-#define FETCHED "pg_wal/pgraft.fetched"
+/* A %r that permits no cleanup. */
 #define NO_RESTART_POINT "000000000000000000000000"
 
 static char *restore_setting;
@@ -24,15 +23,21 @@ static char *archive_setting;
 static int	archive_mode_setting;
 static bool is_managed;
 
-static void
-append_for_archiver(StringInfo text, const char *restore)
+/*
+ * A restore_command that fetches a file to PGRAFT_FETCHED.  Without a name, %f and %% stay
+ * for the archiver to replace.
+ */
+void
+pgraft_append_fetch(StringInfo text, const char *restore, const char *name)
 {
 	for (const char *c = restore; *c != '\0'; c++)
 	{
 		if (c[0] != '%' || c[1] == '\0')
 			appendStringInfoChar(text, *c);
 		else if (*++c == 'p' || *c == 'r')
-			appendStringInfoString(text, *c == 'p' ? FETCHED : NO_RESTART_POINT);
+			appendStringInfoString(text, *c == 'p' ? PGRAFT_FETCHED : NO_RESTART_POINT);
+		else if (name != NULL && (*c == 'f' || *c == '%'))
+			appendStringInfoString(text, *c == 'f' ? name : "%");
 		else
 			appendBinaryStringInfo(text, c - 1, 2);
 	}
@@ -83,10 +88,10 @@ derive_commands(const char *restore, const char *archive)
 	if (restore[0] != '\0')
 	{
 		appendStringInfoString(&text, "restore() (:; ");
-		append_for_archiver(&text, restore);
+		pgraft_append_fetch(&text, restore, NULL);
 		appendStringInfoString(&text, "\n); ");
 	}
-	appendStringInfo(&text, "set -- %%f %%p %s; eval \"$PGRAFT_ARCHIVE\"", restore[0] != '\0' ? FETCHED : "''");
+	appendStringInfo(&text, "set -- %%f %%p %s; eval \"$PGRAFT_ARCHIVE\"", restore[0] != '\0' ? PGRAFT_FETCHED : "''");
 	replace(&XLogArchiveCommand, archive, is_managed && archive_mode_setting == ARCHIVE_MODE_ON, text.data);
 	pfree(text.data);
 }

@@ -22,6 +22,9 @@
 /* In the data directory; see recovered.c. */
 #define PGRAFT_RECOVERED_FILE "pgraft.recovered"
 
+/* There too: a file that was restored only to be looked at. */
+#define PGRAFT_FETCHED "pg_wal/pgraft.fetched"
+
 /* ---- files.c ---- */
 
 extern bool pgraft_has_file(const char *path);
@@ -32,6 +35,7 @@ extern int	pgraft_open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags);
 /* ---- commands.c ---- */
 
 extern void pgraft_wrap_commands(void);
+extern void pgraft_append_fetch(StringInfo text, const char *restore, const char *name);
 extern ArchiveMode pgraft_archive_mode(void);
 
 /* ---- archived_wal.c: what is restored ---- */
@@ -61,6 +65,10 @@ extern bool pgraft_is_unregistered(void);
 extern bool pgraft_is_of_unregistered_timeline(const char *name);
 extern void pgraft_hold_next_timeline(void);
 extern void pgraft_release_timeline(TimeLineID own, bool has_permit);
+
+/* ---- archive_ahead.c ---- */
+
+extern bool pgraft_is_archive_ahead(void);
 
 /* ---- recovered.c ---- */
 

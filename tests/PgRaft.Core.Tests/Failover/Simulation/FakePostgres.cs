@@ -100,15 +100,23 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     private int Id => node.Id;
 
+    private bool IsBehindArchive =>
+        cluster.Archive.Timeline == Wal.Timeline && !Wal.Contains(cluster.Archive);
+
     public bool Follows(FakePostgres primary) => _source == primary;
 
     public DiskSnapshot TakeSnapshot() => new(Wal, _isStandby, _role);
 
     /// <summary>While it is down. The shim starts data that it knows to be old as a standby.
     /// </summary>
-    public void PutBack(DiskSnapshot snapshot, bool isNoticed)
+    /// <param name="snapshot">The data.</param>
+    /// <param name="isNoticed">Whether the member's files tell that.</param>
+    /// <param name="isArchived">Otherwise no segment was filled since, and the archive does not
+    /// tell it either.</param>
+    public void PutBack(DiskSnapshot snapshot, bool isNoticed, bool isArchived = false)
     {
         (Wal, _isStandby, _role) = snapshot;
+        cluster.Archive = !isNoticed && !isArchived && IsBehindArchive ? Wal : cluster.Archive;
         OldestLsn = 0;
         (_isStandby, IsRestored) = (_isStandby || isNoticed, IsRestored || isNoticed);
         cluster.Invariants.OnDataDestroyed();
@@ -123,6 +131,11 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         }
 
         _isStandby |= _role.Epoch != 0 && _role.Upstream != Id;
+        if (!_isStandby && node.Record is not null && IsBehindArchive)
+        {
+            _isStandby = IsRestored = true;
+        }
+
         (Role, _roleInForce, _token) = (ServerRole.Starting, _role, (ulong)cluster.NextNumber());
         Permit = _role.Epoch == 0 && node.Record is null ? Permit.NotNeeded : default;
         Settings.OnStart(_isStandby);

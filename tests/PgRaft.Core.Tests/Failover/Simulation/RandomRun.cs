@@ -218,7 +218,8 @@ internal sealed class RandomRun
     private void PutBack(Node node, bool isNoticed)
     {
         node.Kill();
-        node.Server.PutBack(_snapshots[node.Id - 1], isNoticed);
+        var snapshot = _snapshots[node.Id - 1];
+        node.Server.PutBack(snapshot, isNoticed, isArchived: snapshot.Wal.EndLsn % 2 == 0);
         node.Start();
     }
 }

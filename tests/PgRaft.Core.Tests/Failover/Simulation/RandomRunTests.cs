@@ -41,6 +41,7 @@ public sealed class RandomRunTests
     [InlineData(140425)]
     [InlineData(143349)]
     [InlineData(160202)]
+    [InlineData(160634)]
     [InlineData(200300)]
     [InlineData(212874)]
     [InlineData(219662)]

@@ -133,6 +133,25 @@ public sealed class RestartScenarios
     }
 
     [Fact]
+    public void One_that_is_behind_the_archive_does_not_continue_its_timeline()
+    {
+        var cluster = new SimulatedCluster(seed: 3, mode: SyncMode.Async);
+        cluster[1].Server.HasHangingSenders = true;
+        var snapshot = cluster[1].Server.TakeSnapshot();
+        cluster.Until("later WAL is archived", () => !snapshot.Wal.Contains(cluster.Archive));
+        cluster.KillAll();
+        cluster[1].Server.HasHangingSenders = false;
+        cluster[1].Server.PutBack(snapshot, isNoticed: false, isArchived: true);
+
+        cluster[1].Start();
+        cluster.Run(5000);
+        cluster.StartAll();
+        cluster.Settle();
+
+        Assert.Equal(2, cluster.Primary.Server.Wal.Timeline);
+    }
+
+    [Fact]
     public void It_does_not_stand_for_a_standby_that_is_down()
     {
         var cluster = new SimulatedCluster(seed: 4);
