@@ -43,7 +43,10 @@
 
 #define COUNT_MS 250
 
-/* After failures the archiver sleeps for a minute, and a rewind does not wait that long. */
+/*
+ * After failures the archiver sleeps for a minute, and a rewind does not wait that long.  It is
+ * woken for so long after a change of the role, or after a former primary's last progress.
+ */
 #define WAKE_MS 5000
 #define WAKE_FOR_MS 60000
 
@@ -367,7 +370,7 @@ pgraft_count_unarchived(bool is_primary, uint64 role)
 	static uint64 last_role = 0;
 	static int64 counted_ms = 0;
 	static int64 woken_ms = 0;
-	static int64 role_since_ms = 0;
+	static int64 changed_ms = 0;
 	int64		now_ms = pgraft_boot_ms();
 	int32		before = count;
 
@@ -381,9 +384,9 @@ pgraft_count_unarchived(bool is_primary, uint64 role)
 	count = list_length(pgraft_list_ready_wal());
 	if (count > 0 && is_primary && pgraft_is_unregistered())
 		count = 0;
-	role_since_ms = role != last_role ? now_ms : role_since_ms;
+	changed_ms = role != last_role || (!is_primary && count < before) ? now_ms : changed_ms;
 	last_role = role;
-	if (count > 0 && now_ms - role_since_ms < WAKE_FOR_MS && now_ms - woken_ms >= WAKE_MS)
+	if (count > 0 && now_ms - changed_ms < WAKE_FOR_MS && now_ms - woken_ms >= WAKE_MS)
 	{
 		woken_ms = now_ms;
 		PgArchWakeup();

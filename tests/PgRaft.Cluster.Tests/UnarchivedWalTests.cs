@@ -94,6 +94,37 @@ public sealed class UnarchivedWalTests : ServerTest
         Assert.False(File.Exists(Path.Combine(_archive.Location, Foreign)));
     }
 
+    // After a failure PostgreSQL's archiver sleeps for longer than a rewind waits for progress.
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task A_short_outage_late_in_a_long_backlog_does_not_hasten_the_rewind()
+    {
+        var cluster = await StartAsync(canRestore: true);
+        var old = cluster.Servers[1];
+        string[] waiting = await FillAsync(old, segments: 7);
+        await old.KillAsync();
+        await cluster.PrimaryAsync();
+        old.Settings["archive_command"] =
+            old.Settings["archive_command"].Replace("&& test", "&& sleep 15 && test");
+        File.Delete(OutageOf(old));
+        await old.TryStartAsync();
+        await _archive.WaitForAsync(waiting[..5], 2 * Patience);
+
+        int seen = old.Log().Length;
+        await File.WriteAllTextAsync(OutageOf(old), "", TestContext.Current.CancellationToken);
+        await Poll.UntilAsync(
+            "the archiver gives up",
+            () => old.Log()[seen..].Contains("will try again later", StringComparison.Ordinal),
+            Patience);
+        File.Delete(OutageOf(old));
+
+        await Poll.UntilAsync(
+            "the rewind begins",
+            () => old.Log().Contains("making this server a standby", StringComparison.Ordinal),
+            Patience);
+        Assert.True(File.Exists(Path.Combine(_archive.Location, waiting[^1])));
+    }
+
     // As a pg_rewind leaves it that has lost its source.
     [Fact]
     public async Task A_kept_file_that_was_cut_short_is_reported_and_not_archived()
