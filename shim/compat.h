@@ -95,6 +95,52 @@ pgraft_create_slot(const char *name)
 #endif
 }
 
+/* Whether the WAL or the rows that a slot needs are gone. */
+#if PG_VERSION_NUM >= 160000
+#define pgraft_is_lost_slot(data) ((data)->invalidated != RS_INVAL_NONE)
+#else
+#define pgraft_is_lost_slot(data) ((data)->invalidated_at != 0 && (data)->restart_lsn == 0)
+#endif
+
+/* Also one that is lost. */
+#if PG_VERSION_NUM >= 180000
+#define pgraft_acquire_slot(name) ReplicationSlotAcquire((name), true, false)
+#else
+#define pgraft_acquire_slot(name) ReplicationSlotAcquire((name), true)
+#endif
+
+/* One that goes when it is released, unless it is made persistent. */
+#if PG_VERSION_NUM >= 170000
+#define pgraft_create_ephemeral_slot(name) ReplicationSlotCreate((name), false, RS_EPHEMERAL, false, false, false)
+#else
+#define pgraft_create_ephemeral_slot(name) ReplicationSlotCreate((name), false, RS_EPHEMERAL, false)
+#endif
+
+/* Since 17 a logical slot says whether it is for a failover, and whether it is a copy. */
+#if PG_VERSION_NUM >= 170000
+#define PGRAFT_HAS_FAILOVER_SLOTS true
+#define pgraft_is_failover_slot(data) ((data)->failover)
+#define pgraft_is_synced_slot(data) ((data)->synced)
+#define pgraft_set_synced_slot(data) ((data)->synced = (data)->failover)
+#else
+#define PGRAFT_HAS_FAILOVER_SLOTS false
+#define pgraft_is_failover_slot(data) true
+#define pgraft_is_synced_slot(data) false
+#define pgraft_set_synced_slot(data) ((void) 0)
+#endif
+
+/* Since 16 replay invalidates a logical slot whose rows it removes. */
+#define PGRAFT_REPLAY_CHECKS_SLOTS (PG_VERSION_NUM >= 160000)
+
+/* Since 15 the functions that decode WAL records are in a table that can be changed. */
+#define PGRAFT_HAS_DECODER_TABLE (PG_VERSION_NUM >= 150000)
+
+#if PG_VERSION_NUM >= 160000
+#define pgraft_wake_physical_senders() WalSndWakeup(true, false)
+#else
+#define pgraft_wake_physical_senders() WalSndWakeup()
+#endif
+
 /* The timeline that a primary writes to, and how far it has. */
 static inline TimeLineID
 pgraft_timeline(void)

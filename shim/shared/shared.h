@@ -57,6 +57,11 @@ typedef struct PgraftStandbys
 	slock_t		lock;			/* for all below; backends read pids without it */
 	bool		has_tokens;		/* not while every leader was of release 1.1 */
 	PgraftStandby places[PGRAFT_MAX_STANDBYS];
+	ConditionVariable confirmed;	/* one has more WAL; see consumers.c */
+	pg_atomic_uint32 is_awaited;	/* somebody sleeps on that */
+	pg_atomic_uint32 slot_moves;	/* counts changes of the kept slots */
+	pg_atomic_uint32 slot_marks;	/* and of their marks */
+	pg_atomic_uint64 streamed_lsn;	/* end of the WAL that came with the slots */
 } PgraftStandbys;
 
 /*
