@@ -19,13 +19,14 @@
  *
  * On failure: a member without a place cannot connect.
  */
-#include "gate/gate.h"
+#include "gate/consumers.h"
 
 #include "access/xact.h"
 #include "libpq/libpq-be.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
+#include "slots/slots.h"
 #include "utils/acl.h"
 #include "utils/formatting.h"
 
@@ -36,6 +37,8 @@ pgraft_standbys_init(PgraftStandbys *standbys)
 {
 	pg_atomic_init_u64(&standbys->quorum, 0);
 	SpinLockInit(&standbys->lock);
+	pgraft_consumers_init(standbys);
+	pgraft_slots_init(standbys);
 }
 
 /* The place of a member, which may be given one; -1 = it has none. */
@@ -168,6 +171,8 @@ pgraft_admit_standby(const char *application_name, const char *options)
 	bool		is_proven;
 
 	forget_process(MyProcPid);
+	if (am_db_walsender)
+		pgraft_watch_consumer();
 
 	/* PostgreSQL compares the names of synchronous standbys without regard to case. */
 	if (application_name == NULL ||
@@ -191,6 +196,7 @@ pgraft_admit_standby(const char *application_name, const char *options)
 				 errdetail("A member is admitted as soon as the leader has heard of its start."),
 				 errhint("If this is a copy or a backup of a member, remove \"primary_conninfo\" and \"primary_slot_name\" from its postgresql.auto.conf.")));
 	pgraft_make_slot((int32) node_id, is_proven);
+	pgraft_serve_member(options != NULL && strstr(options, PGRAFT_SLOTS_OPTION) != NULL);
 }
 
 /*
@@ -274,6 +280,36 @@ pgraft_standbys_have(XLogRecPtr upto, int commit_level)
 			needed--;
 	}
 	return needed <= 0;
+}
+
+/*
+ * Up to where as many of the synchronous standbys as are needed have all on their disks.
+ * If none is needed, that is what this primary has.
+ */
+XLogRecPtr
+pgraft_confirmed_lsn(void)
+{
+	PgraftStandbys *standbys = &pgraft_shared()->gate.standbys;
+	XLogRecPtr	flushed = pgraft_flushed_lsn();
+	uint64		quorum = pg_atomic_read_u64(&standbys->quorum);
+	XLogRecPtr	descending[PGRAFT_MAX_STANDBYS];
+	int			count = 0;
+
+	if (NEEDED(quorum) == 0)
+		return flushed;
+	for (int i = 0; i < PGRAFT_MAX_STANDBYS; i++)
+	{
+		XLogRecPtr	position;
+		int			at;
+
+		if (!(quorum >> i & 1))
+			continue;
+		position = position_of(&standbys->places[i], SYNC_REP_WAIT_FLUSH);
+		for (at = count++; at > 0 && descending[at - 1] < position; at--)
+			descending[at] = descending[at - 1];
+		descending[at] = position;
+	}
+	return count < NEEDED(quorum) ? InvalidXLogRecPtr : descending[NEEDED(quorum) - 1];
 }
 
 /*

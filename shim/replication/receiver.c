@@ -26,6 +26,7 @@
 #include <sys/random.h>
 
 #include "replication/walreceiver.h"
+#include "slots/slots.h"
 
 /* As DatabaseOptions.cs writes it. */
 #define PLACEHOLDER PGRAFT_TOKEN_OPTION "unknown"
@@ -37,6 +38,7 @@ static int64 ordered_ms = 0;
 static WalReceiverFunctionsType receiver_functions;
 static walrcv_connect_fn next_connect;
 static walrcv_get_conninfo_fn next_get_conninfo;
+static walrcv_receive_fn next_receive;
 static uint64 token = 0;
 
 /* Never 0. */
@@ -54,7 +56,8 @@ with_secrets(const char *conninfo)
 
 	if (placeholder == NULL)
 		return conninfo;
-	return psprintf("%s %.*s" PGRAFT_TOKEN_OPTION "%llx%s", pgraft_replication_conninfo,
+	return psprintf("%s %.*s" PGRAFT_TOKEN_OPTION "%llx" PGRAFT_SLOTS_OPTION "%s",
+					pgraft_replication_conninfo,
 					(int) (placeholder - conninfo), conninfo, (unsigned long long) token,
 					placeholder + strlen(PLACEHOLDER));
 }
@@ -116,11 +119,24 @@ static char *
 conninfo_without_token(WalReceiverConn *connection)
 {
 	char	   *conninfo = next_get_conninfo(connection);
-	char	   *secret = psprintf(PGRAFT_TOKEN_OPTION "%llx", (unsigned long long) token);
+	char	   *secret = psprintf(PGRAFT_TOKEN_OPTION "%llx" PGRAFT_SLOTS_OPTION,
+								  (unsigned long long) token);
 	char	   *at = conninfo == NULL ? NULL : strstr(conninfo, secret);
 
 	return at == NULL ? conninfo :
 		psprintf("%.*s" PLACEHOLDER "%s", (int) (at - conninfo), conninfo, at + strlen(secret));
+}
+
+/* The primary's slots come between its WAL; PostgreSQL does not know that message. */
+static int
+receive_without_slots(WalReceiverConn *connection, char **buffer, pgsocket *wait_fd)
+{
+	int			size;
+
+	do
+		size = next_receive(connection, buffer, wait_fd);
+	while (MyBackendType == B_WAL_RECEIVER && pgraft_receive_slots(size > 0 ? *buffer : NULL, size));
+	return size;
 }
 
 /*
@@ -137,5 +153,7 @@ pgraft_receiver_install(void)
 	receiver_functions.walrcv_connect = connect_with_secrets;
 	next_get_conninfo = receiver_functions.walrcv_get_conninfo;
 	receiver_functions.walrcv_get_conninfo = conninfo_without_token;
+	next_receive = receiver_functions.walrcv_receive;
+	receiver_functions.walrcv_receive = receive_without_slots;
 	WalReceiverFunctions = &receiver_functions;
 }

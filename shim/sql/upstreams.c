@@ -25,6 +25,7 @@
 
 #include "access/twophase.h"
 #include "replication/walsender.h"
+#include "slots/slots.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
 
@@ -62,8 +63,8 @@
 	"('max_prepared_transactions', %d), ('max_locks_per_transaction', %d)) here(name, value) " \
 	"WHERE current_setting(name)::int > value HAVING count(*) > 0"
 
-/* For one server: its limits, and the grants. */
-#define MOST_FINDINGS 2
+/* For one server: its limits, the grants, and the slots. */
+#define MOST_FINDINGS 3
 
 /* libpq, as far as it is needed, and the one connection that is open. */
 typedef struct Libpq
@@ -251,6 +252,19 @@ check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings, cha
 	return count;
 }
 
+/* Whether the other server lacks slots of this one; that does not keep this one from following it. */
+static int32
+check_slots(const Libpq *libpq, int32 node_id, PgraftFinding *finding)
+{
+	char	   *query = pgraft_missing_slots_query();
+	Row			missing;
+
+	if (query == NULL || ask(libpq, query, &missing) != NULL || missing.values[0] == NULL)
+		return 0;
+	*finding = pgraft_missing_slots_finding(node_id, missing.values[0]);
+	return 1;
+}
+
 /* The same server for a session.  Of two values of a parameter the later counts. */
 static char *
 as_client(const char *conninfo)
@@ -321,12 +335,12 @@ try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *f
 	else
 		add_result(results, node_id, count == 0 ? PGRAFT_REACH_COMPLETE : PGRAFT_REACH_PARTIAL,
 				   count == 0 ? "" : findings[0].text);
-	return count;
+	return count + (error == NULL ? check_slots(libpq, node_id, &findings[count]) : 0);
 }
 
 /*
- * The findings on each server that cannot be joined, in the current memory context;
- * *count of them.
+ * The findings on each server that cannot be joined, and on slots that are not kept, in the
+ * current memory context; *count of them.
  */
 PgraftFinding *
 pgraft_try_upstreams(int32 *count)
@@ -343,7 +357,7 @@ pgraft_try_upstreams(int32 *count)
 		return NULL;
 	pgraft_request_init(&request, PGRAFT_REQ_UPSTREAMS, false, "find the other servers");
 	pgraft_call(&request, UPSTREAM_COLUMNS, &response);
-	findings = palloc0(sizeof(PgraftFinding) * (MOST_FINDINGS * response.rows + 1));
+	findings = palloc0(sizeof(PgraftFinding) * (MOST_FINDINGS * response.rows + max_replication_slots + 1));
 	pgraft_request_init(&results, PGRAFT_REQ_UPSTREAM_RESULTS, false, "report on the other servers");
 	PG_TRY();
 	{
@@ -362,5 +376,6 @@ pgraft_try_upstreams(int32 *count)
 	}
 	PG_END_TRY();
 	(void) pgraft_call_bool(&results);
+	*count += pgraft_find_in_slots(&findings[*count]);
 	return findings;
 }

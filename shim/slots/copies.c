@@ -1,0 +1,348 @@
+/*
+ * copies.c
+ *	  Makes a standby's slots like those that its primary has sent.
+ *
+ * All but progress is on disk before the next WAL is taken.  What is left of this server's
+ * own time as the primary becomes a copy or goes; a slot that a user has made on the
+ * standby stays as it is, and so does a copy while somebody uses it.  What could not be
+ * done is tried again, at most once a second.
+ *
+ * Threading: the WAL receiver.
+ *
+ * On failure: a slot that cannot be kept is a line in the log, and a finding.  An error
+ * ends the receiver, which must not take WAL that a stale copy does not fit.
+ */
+#include "slots/slots.h"
+
+#include "port/pg_bswap.h"
+#include "storage/lwlock.h"
+#include "utils/memutils.h"
+
+#define RETRY_MS 1000
+
+/* Of a message with WAL: its type, where the WAL begins, where the primary's ends, a time. */
+#define WAL_HEAD_BYTES 25
+
+/* A slot of the primary. */
+typedef struct Original
+{
+	PgraftSlotEntry entry;
+	const char *snapshot;
+} Original;
+
+/* The last message; it has no slots if the primary sends none. */
+static MemoryContext message_memory = NULL;
+static PgraftSlotsHead head;
+static Original *originals;
+
+static bool is_retried = false;
+static int64 retry_ms = 0;
+static PgraftSlotList here;
+
+PGRAFT_NORETURN static void
+refuse_message(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_PROTOCOL_VIOLATION),
+			 errmsg("pgraft: the primary has sent an invalid list of replication slots")));
+}
+
+static void
+forget_message(void)
+{
+	if (message_memory == NULL)
+		message_memory = AllocSetContextCreate(TopMemoryContext, "pgraft slots", ALLOCSET_SMALL_SIZES);
+	MemoryContextReset(message_memory);
+	memset(&head, 0, sizeof(head));
+}
+
+static void
+take_message(const char *message, size_t size)
+{
+	char	   *at;
+
+	forget_message();
+	if (size < sizeof(head))
+		refuse_message();
+	memcpy(&head, message, sizeof(head));
+	size -= sizeof(head);
+	if (head.entry_bytes != sizeof(PgraftSlotEntry) || head.count > size / sizeof(PgraftSlotEntry))
+		refuse_message();
+	at = memcpy(MemoryContextAlloc(message_memory, size), message + sizeof(head), size);
+	originals = MemoryContextAlloc(message_memory, sizeof(Original) * head.count);
+	for (uint32 i = 0; i < head.count; i++)
+	{
+		PgraftSlotEntry *entry = &originals[i].entry;
+
+		if (size < sizeof(*entry))
+			refuse_message();
+		memcpy(entry, at, sizeof(*entry));
+		if (entry->snapshot_bytes > size - sizeof(*entry) ||
+			strnlen(NameStr(entry->data.name), NAMEDATALEN) == NAMEDATALEN)
+			refuse_message();
+		originals[i].snapshot = at + sizeof(*entry);
+		at += sizeof(*entry) + entry->snapshot_bytes;
+		size -= sizeof(*entry) + entry->snapshot_bytes;
+
+		/* With hot_standby_feedback these would come back to the primary. */
+		entry->data.xmin = InvalidTransactionId;
+		if (!PGRAFT_IS_LOGICAL(&entry->data))
+			entry->data.catalog_xmin = InvalidTransactionId;
+		pgraft_set_synced_slot(&entry->data);
+	}
+}
+
+static const Original *
+original_of(const char *name)
+{
+	for (uint32 i = 0; i < head.count; i++)
+		if (strcmp(NameStr(originals[i].entry.data.name), name) == 0)
+			return &originals[i];
+	return NULL;
+}
+
+static const PgraftSlot *
+slot_here(const char *name)
+{
+	for (int i = 0; i < here.count; i++)
+		if (strcmp(NameStr(here.slots[i].data.name), name) == 0)
+			return &here.slots[i];
+	return NULL;
+}
+
+/* Whether a slot of this server is to go, given the primary's of that name, if any. */
+static bool
+is_stale(const ReplicationSlotPersistentData *data, const Original *original)
+{
+	PgraftSlotMark mark;
+	bool		is_marked = pgraft_read_mark(NameStr(data->name), &mark);
+
+	if (!pgraft_is_of_cluster(data, is_marked))
+		return false;
+	if (original != NULL)
+	{
+		const ReplicationSlotPersistentData *wanted = &original->entry.data;
+
+		/* One that has gone back was made anew, and is checked as a new one is. */
+		return pgraft_is_lost_slot(data) || data->database != wanted->database ||
+			(PGRAFT_IS_LOGICAL(data) && data->restart_lsn > wanted->restart_lsn);
+	}
+	if (head.is_managed)
+		return true;
+
+	/* Nobody moves a copy any more.  What this server had as the primary may serve again. */
+	return is_marked && (mark.timeline == 0 || (PGRAFT_IS_LOGICAL(data) && !PGRAFT_REPLAY_CHECKS_SLOTS));
+}
+
+static void
+remove_stale(void)
+{
+	pgraft_list_slots(&here, false);
+	for (int i = 0; i < here.count; i++)
+	{
+		const PgraftSlot *slot = &here.slots[i];
+		const char *name = NameStr(slot->data.name);
+
+		if (!is_stale(&slot->data, original_of(name)))
+			continue;
+		is_retried = true;
+		if (slot->is_active)
+			continue;
+		pgraft_remove_slot(&slot->data, GetXLogReplayRecPtr(NULL));
+		ereport(LOG,
+				(errmsg("pgraft: replication slot \"%s\" was removed, because it does not match the primary's slots", name)));
+	}
+}
+
+/* Why this server cannot make a copy now; NULL = it can. */
+static const char *
+obstacle_to(const ReplicationSlotPersistentData *wanted)
+{
+	if (here.count + (int) head.member_slots >= max_replication_slots)
+		return "\"max_replication_slots\" is too low on this server.";
+	if (!PGRAFT_IS_LOGICAL(wanted))
+		return NULL;
+
+	/* With such a slot PostgreSQL would not start. */
+	if (wal_level < WAL_LEVEL_LOGICAL || !EnableHotStandby)
+		return "This server needs \"wal_level\" = logical and \"hot_standby\" = on.";
+	if (!pgraft_has_wal_at(wanted->restart_lsn) ||
+		(head.has_mappings && wanted->restart_lsn < GetRedoRecPtr()))
+		return "It needs older WAL than this server has, and is copied when its consumer has moved on.";
+	return NULL;
+}
+
+/* Once for each slot and reason. */
+static void
+tell_obstacle(const char *name, const char *obstacle)
+{
+	static List *told = NIL;
+	char	   *both = psprintf("%s %s", name, obstacle);
+	MemoryContext caller;
+	ListCell   *cell;
+
+	foreach(cell, told)
+		if (strcmp(lfirst(cell), both) == 0)
+			return;
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	told = lappend(told, pstrdup(both));
+	MemoryContextSwitchTo(caller);
+	ereport(LOG,
+			(errmsg("pgraft: replication slot \"%s\" of the primary cannot be kept on this server", name),
+			 errdetail("%s", obstacle)));
+}
+
+/* Of the slot that this process holds. */
+static void
+set_data(const ReplicationSlotPersistentData *wanted)
+{
+	ReplicationSlot *slot = MyReplicationSlot;
+	ReplicationSlotPersistency persistency = slot->data.persistency;
+
+	SpinLockAcquire(&slot->mutex);
+	memcpy(&slot->data, wanted, sizeof(slot->data));
+	slot->data.persistency = persistency;
+	slot->effective_xmin = InvalidTransactionId;
+	slot->effective_catalog_xmin = wanted->catalog_xmin;
+	SpinLockRelease(&slot->mutex);
+	ReplicationSlotMarkDirty();
+	ReplicationSlotsComputeRequiredLSN();
+}
+
+static void
+write_snapshot(const Original *original)
+{
+	if (original->entry.snapshot_bytes > 0)
+		pgraft_write_snapshot(original->entry.data.restart_lsn, original->snapshot,
+							  original->entry.snapshot_bytes);
+}
+
+/* It is ephemeral until it is whole, and keeps a restartpoint from removing its files. */
+static void
+create_copy(const Original *original)
+{
+	const ReplicationSlotPersistentData *wanted = &original->entry.data;
+
+	pgraft_create_ephemeral_slot(NameStr(wanted->name));
+	set_data(wanted);
+	write_snapshot(original);
+	pgraft_write_mark(NameStr(wanted->name), (PgraftSlotMark) {0, original->entry.fork_lsn});
+	ReplicationSlotPersist();
+	ReplicationSlotsComputeRequiredXmin(false);
+	ReplicationSlotRelease();
+}
+
+static void
+update_copy(const ReplicationSlotPersistentData *data, const Original *original)
+{
+	const ReplicationSlotPersistentData *wanted = &original->entry.data;
+
+	if (pgraft_is_same_slot(data, wanted, true) && data->xmin == wanted->xmin &&
+		data->catalog_xmin == wanted->catalog_xmin)
+		return;
+	pgraft_acquire_slot(NameStr(wanted->name));
+	if (data->restart_lsn != wanted->restart_lsn)
+		write_snapshot(original);
+	set_data(wanted);
+	if (!pgraft_is_same_slot(data, wanted, false))
+		ReplicationSlotSave();
+	ReplicationSlotsComputeRequiredXmin(false);
+	ReplicationSlotRelease();
+}
+
+static void
+keep(const Original *original)
+{
+	const char *name = NameStr(original->entry.data.name);
+	const PgraftSlot *slot = slot_here(name);
+	const char *obstacle;
+	PgraftSlotMark mark;
+	bool		is_marked;
+
+	if (slot == NULL)
+	{
+		if ((obstacle = obstacle_to(&original->entry.data)) != NULL)
+			tell_obstacle(name, obstacle);
+		else
+			create_copy(original);
+		pgraft_list_slots(&here, false);
+		return;
+	}
+	is_marked = pgraft_read_mark(name, &mark);
+	if (slot->data.persistency == RS_PERSISTENT && !pgraft_is_of_cluster(&slot->data, is_marked))
+		tell_obstacle(name, "This server has a slot of its own with that name.");
+	else if (!slot->is_active && !is_stale(&slot->data, original))
+	{
+		if (!is_marked || mark.timeline != 0 || mark.fork_lsn != original->entry.fork_lsn)
+			pgraft_write_mark(name, (PgraftSlotMark) {0, original->entry.fork_lsn});
+		update_copy(&slot->data, original);
+	}
+}
+
+/* PostgreSQL 14 leaves a slot in use when a WAL receiver ends with it. */
+static void
+follow_message(void)
+{
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft copies",
+												  ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(scratch);
+
+	is_retried = head.count > 0;
+	retry_ms = pgraft_boot_ms() + RETRY_MS;
+	PG_TRY();
+	{
+		remove_stale();
+		pgraft_list_slots(&here, false);
+		for (uint32 i = 0; i < head.count; i++)
+			keep(&originals[i]);
+	}
+	PG_CATCH();
+	{
+		LWLockReleaseAll();
+		if (MyReplicationSlot != NULL)
+			ReplicationSlotRelease();
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(scratch);
+}
+
+static void
+note_wal(const char *message, int size)
+{
+	uint64		start;
+
+	/* A primary of release 1.1, or no member at all. */
+	if (unlikely(message_memory == NULL))
+	{
+		forget_message();
+		follow_message();
+	}
+	if (head.count == 0)
+		return;
+	memcpy(&start, message + 1, sizeof(start));
+	pg_atomic_write_u64(&pgraft_shared()->gate.standbys.streamed_lsn,
+						Max(head.flushed_lsn, pg_ntoh64(start) + size - WAL_HEAD_BYTES));
+}
+
+/*
+ * Called with whatever a WAL receiver gets; size 0 = nothing for now.  True if that was
+ * the primary's slots.
+ */
+bool
+pgraft_receive_slots(const char *message, int size)
+{
+	if (size > 0 && message[0] == PGRAFT_SLOTS_MESSAGE)
+	{
+		take_message(message, size);
+		follow_message();
+		pg_atomic_write_u64(&pgraft_shared()->gate.standbys.streamed_lsn, head.flushed_lsn);
+		return true;
+	}
+	if (size >= WAL_HEAD_BYTES && message[0] == 'w')
+		note_wal(message, size);
+	else if (size == 0 && is_retried && pgraft_boot_ms() >= retry_ms)
+		follow_message();
+	return false;
+}

@@ -1,0 +1,153 @@
+/*
+ * files.c
+ *	  The files that belong to a slot: pgraft's mark, and what decoding begins with.
+ *
+ * The mark lies in the slot's own directory, so it goes with the slot, and no backup has it.
+ *
+ * Decoding begins at restart_lsn with a snapshot that PostgreSQL has saved there.  Without
+ * that file it would build one from later WAL, and silently skip the transactions before.
+ *
+ * Threading: any process; a file is replaced as a whole.
+ *
+ * On failure: an error.
+ */
+#include "slots/slots.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "access/xlog_internal.h"
+#include "storage/fd.h"
+
+#define MARK "pg_replslot/%s/pgraft"
+#define MARK_TEXT "timeline %u fork %X/%X\n"
+#define SNAPSHOT "pg_logical/snapshots/%X-%X.snap"
+#define MAPPINGS "pg_logical/mappings"
+
+PGRAFT_NORETURN static void
+fail(const char *verb, const char *path)
+{
+	ereport(ERROR, (errcode_for_file_access(), errmsg("pgraft: could not %s file \"%s\": %m", verb, path)));
+}
+
+/* False if there is no such file. */
+static bool
+append_file(StringInfo to, const char *path)
+{
+	char		part[8192];
+	ssize_t		size;
+	int			fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0 && errno == ENOENT)
+		return false;
+	if (fd < 0)
+		fail("open", path);
+	while ((size = read(fd, part, sizeof(part))) > 0)
+		appendBinaryStringInfo(to, part, (int) size);
+	if (close(fd) != 0 || size < 0)
+		fail("read", path);
+	return true;
+}
+
+static void
+replace_file(const char *path, const char *bytes, size_t size)
+{
+	char	   *next = psprintf("%s.tmp", path);
+	int			fd = BasicOpenFile(next, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC);
+	bool		is_written;
+
+	if (fd < 0)
+		fail("create", next);
+	errno = ENOSPC;
+	is_written = write(fd, bytes, size) == (ssize_t) size;
+	if (close(fd) != 0 || !is_written)
+		fail("write", next);
+	(void) durable_rename(next, path, ERROR);
+}
+
+/* False if the slot has none; *mark is all zeros then. */
+bool
+pgraft_read_mark(const char *slot, PgraftSlotMark *mark)
+{
+	char	   *path = psprintf(MARK, slot);
+	StringInfoData text;
+	uint32		high;
+	uint32		low;
+
+	*mark = (PgraftSlotMark) {0};
+	initStringInfo(&text);
+	if (!append_file(&text, path))
+		return false;
+
+	/* One that is damaged counts as that of a copy, which is checked before it is used. */
+	if (sscanf(text.data, MARK_TEXT, &mark->timeline, &high, &low) == 3)
+		mark->fork_lsn = (uint64) high << 32 | low;
+	else
+		mark->timeline = 0;
+	return true;
+}
+
+void
+pgraft_write_mark(const char *slot, PgraftSlotMark mark)
+{
+	char	   *text = psprintf(MARK_TEXT, mark.timeline, LSN_FORMAT_ARGS(mark.fork_lsn));
+
+	replace_file(psprintf(MARK, slot), text, strlen(text));
+	pg_atomic_fetch_add_u32(&pgraft_shared()->gate.standbys.slot_marks, 1);
+}
+
+/* Nothing for a new slot, which needs none. */
+void
+pgraft_append_snapshot(StringInfo message, XLogRecPtr lsn)
+{
+	(void) append_file(message, psprintf(SNAPSHOT, LSN_FORMAT_ARGS(lsn)));
+}
+
+void
+pgraft_write_snapshot(XLogRecPtr lsn, const char *bytes, size_t size)
+{
+	replace_file(psprintf(SNAPSHOT, LSN_FORMAT_ARGS(lsn)), bytes, size);
+}
+
+void
+pgraft_remove_snapshot(XLogRecPtr lsn)
+{
+	(void) unlink(psprintf(SNAPSHOT, LSN_FORMAT_ARGS(lsn)));
+}
+
+/* Whether a catalog was rewritten, which decoding from before needs files for. */
+bool
+pgraft_has_mappings(void)
+{
+	DIR		   *directory = AllocateDir(MAPPINGS);
+	struct dirent *entry;
+
+	while ((entry = ReadDir(directory, MAPPINGS)) != NULL && entry->d_name[0] == '.')
+		;
+	FreeDir(directory);
+	return entry != NULL;
+}
+
+/* Whether this standby has the WAL from there on, or will get it. */
+bool
+pgraft_has_wal_at(XLogRecPtr lsn)
+{
+	bool		is_found = lsn >= GetXLogReplayRecPtr(NULL);
+	DIR		   *directory = AllocateDir(XLOGDIR);
+	struct dirent *entry;
+	XLogSegNo	wanted;
+
+	XLByteToSeg(lsn, wanted, wal_segment_size);
+	while (!is_found && (entry = ReadDir(directory, XLOGDIR)) != NULL)
+	{
+		TimeLineID	timeline;
+		XLogSegNo	segment;
+
+		if (!IsXLogFileName(entry->d_name))
+			continue;
+		XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
+		is_found = segment == wanted;
+	}
+	FreeDir(directory);
+	return is_found && wanted > XLogGetLastRemovedSegno();
+}

@@ -1,0 +1,166 @@
+/*
+ * kept.c
+ *	  Which slots are kept on every server, and when they have changed.
+ *
+ * These are the persistent slots of a primary that are not lost, except those of the
+ * members, and from PostgreSQL 17 on except logical ones without "failover".
+ *
+ * Threading: any process.  WAL senders list the slots before each piece of WAL, so a
+ * server that has only the members' slots takes no lock.
+ *
+ * On failure: PostgreSQL's errors.
+ */
+#include "slots/slots.h"
+
+#include "storage/lwlock.h"
+#include "utils/memutils.h"
+
+#define MEMBER_PREFIX "pgraft_"
+
+void
+pgraft_slots_init(PgraftStandbys *standbys)
+{
+	pg_atomic_init_u32(&standbys->slot_moves, 0);
+	pg_atomic_init_u32(&standbys->slot_marks, 0);
+	pg_atomic_init_u64(&standbys->streamed_lsn, 0);
+}
+
+bool
+pgraft_slots_are_managed(void)
+{
+	uint64		permit = __atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST);
+
+	return PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED;
+}
+
+static bool
+is_of_member(const ReplicationSlot *slot)
+{
+	const char *name = NameStr(slot->data.name);
+	const char *number = name + strlen(MEMBER_PREFIX);
+
+	return memcmp(name, MEMBER_PREFIX, strlen(MEMBER_PREFIX)) == 0 && *number >= '1' &&
+		number[strspn(number, "0123456789")] == '\0';
+}
+
+static bool
+is_kept(const ReplicationSlotPersistentData *data)
+{
+	return data->persistency == RS_PERSISTENT && !pgraft_is_lost_slot(data) &&
+		(!PGRAFT_IS_LOGICAL(data) || pgraft_is_failover_slot(data));
+}
+
+/* Of a slot on a standby, where PostgreSQL lets no user make one with "failover". */
+bool
+pgraft_is_of_cluster(const ReplicationSlotPersistentData *data, bool is_marked)
+{
+	return data->persistency == RS_PERSISTENT &&
+		(PGRAFT_HAS_FAILOVER_SLOTS && PGRAFT_IS_LOGICAL(data) ? pgraft_is_failover_slot(data) : is_marked);
+}
+
+static void
+make_room(PgraftSlotList *list)
+{
+	if (list->slots == NULL)
+		list->slots = MemoryContextAlloc(TopMemoryContext, sizeof(PgraftSlot) * max_replication_slots);
+}
+
+/*
+ * Without those of the members, which are only counted.  The list is the caller's static
+ * variable, and keeps its memory.
+ */
+void
+pgraft_list_slots(PgraftSlotList *list, bool only_kept)
+{
+	bool		has_others = false;
+
+	list->count = 0;
+	list->member_slots = 0;
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+
+		if (slot->in_use && is_of_member(slot))
+			list->member_slots++;
+		else if (slot->in_use)
+			has_others = true;
+	}
+	if (likely(!has_others))
+		return;
+
+	make_room(list);
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+		PgraftSlot *next = &list->slots[list->count];
+
+		if (!slot->in_use || is_of_member(slot))
+			continue;
+		SpinLockAcquire(&slot->mutex);
+		memcpy(&next->data, &slot->data, sizeof(next->data));
+		next->is_active = slot->active_pid != 0;
+		SpinLockRelease(&slot->mutex);
+		if (!only_kept || is_kept(&next->data))
+			list->count++;
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+}
+
+void
+pgraft_copy_slot_list(PgraftSlotList *to, const PgraftSlotList *from)
+{
+	to->count = from->count;
+	to->member_slots = from->member_slots;
+	if (from->count == 0)
+		return;
+	make_room(to);
+	memcpy(to->slots, from->slots, sizeof(PgraftSlot) * from->count);
+}
+
+/*
+ * Progress is what a copy may lag in: its consumer then gets something twice, as after a
+ * crash.  The rows that a replica's queries need are no concern of a copy.
+ */
+bool
+pgraft_is_same_slot(const ReplicationSlotPersistentData *a, const ReplicationSlotPersistentData *b,
+					bool with_progress)
+{
+	ReplicationSlotPersistentData like_b;
+
+	memcpy(&like_b, a, sizeof(like_b));
+	like_b.xmin = b->xmin;
+	if (!PGRAFT_IS_LOGICAL(a))
+		like_b.catalog_xmin = b->catalog_xmin;
+	if (!with_progress && PGRAFT_IS_LOGICAL(a))
+		like_b.confirmed_flush = b->confirmed_flush;
+	else if (!with_progress && a->restart_lsn != 0 && b->restart_lsn != 0)
+		like_b.restart_lsn = b->restart_lsn;
+	return memcmp(&like_b, b, sizeof(like_b)) == 0;
+}
+
+bool
+pgraft_are_same_slots(const PgraftSlotList *a, const PgraftSlotList *b, bool with_progress)
+{
+	bool		is_same = a->count == b->count;
+
+	for (int i = 0; is_same && i < a->count; i++)
+		is_same = pgraft_is_same_slot(&a->slots[i].data, &b->slots[i].data, with_progress);
+	return is_same;
+}
+
+/*
+ * ReplicationSlotDrop() refuses a copy on a standby.  A snapshot beyond the end of this
+ * server's WAL might be taken for one of another history.
+ */
+void
+pgraft_remove_slot(const ReplicationSlotPersistentData *data, XLogRecPtr end_of_wal)
+{
+	pgraft_acquire_slot(NameStr(data->name));
+	SpinLockAcquire(&MyReplicationSlot->mutex);
+	MyReplicationSlot->data.persistency = RS_EPHEMERAL;
+	SpinLockRelease(&MyReplicationSlot->mutex);
+	ReplicationSlotRelease();
+	if (PGRAFT_IS_LOGICAL(data) && data->restart_lsn >= end_of_wal)
+		pgraft_remove_snapshot(data->restart_lsn);
+}

@@ -1,0 +1,168 @@
+/*
+ * primary.c
+ *	  Takes over the copies after a promotion, marks new slots, and tells the WAL senders
+ *	  when a slot has moved.
+ *
+ * Why it is hard: in the mode async, or after a failover that has accepted a loss, a
+ * consumer may have commits that the new primary lacks.  It would ask for WAL after its
+ * position, and silently skip what the new primary has written up to there.  So a copy that
+ * has come past the fork is removed.  The others keep the fork in their mark until their
+ * consumer has connected with a position before it.
+ *
+ * Threading: the worker's main thread, which looks before the server gets a permit; a
+ * consumer's WAL sender.
+ *
+ * On failure: a line in the log, and the next look tries again.  Until then the slot's
+ * consumer is refused.
+ */
+#include "slots/slots.h"
+
+#include "access/timeline.h"
+#include "replication/walsender.h"
+#include "storage/lwlock.h"
+#include "storage/standby.h"
+#include "utils/memutils.h"
+
+#define BEGIN_ANEW "Drop the slot if it exists, create it again, and copy the consumer's data anew."
+
+/* Where a timeline begins; *parent is the one before. */
+static XLogRecPtr
+fork_of(TimeLineID timeline, TimeLineID *parent)
+{
+	List	   *history = readTimeLineHistory(timeline);
+
+	*parent = list_length(history) > 1 ? ((TimeLineHistoryEntry *) lsecond(history))->tli : 0;
+	return ((TimeLineHistoryEntry *) linitial(history))->begin;
+}
+
+/* WAL from an archive comes without the slots, and may remove rows that they need. */
+static bool
+may_lack_rows(XLogRecPtr fork_lsn)
+{
+	return !PGRAFT_REPLAY_CHECKS_SLOTS && recoveryRestoreCommand != NULL && *recoveryRestoreCommand != '\0' &&
+		fork_lsn > pg_atomic_read_u64(&pgraft_shared()->gate.standbys.streamed_lsn);
+}
+
+static void
+take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLineID timeline)
+{
+	TimeLineID	parent;
+	XLogRecPtr	fork_lsn = fork_of(timeline, &parent);
+	const char *loss = NULL;
+
+	if (data->confirmed_flush > fork_lsn)
+		loss = "Its consumer has received WAL that the failover has lost.";
+	else if (mark.timeline != parent && may_lack_rows(fork_lsn))
+		loss = "This server may have replayed WAL from the archive that removes rows which the slot needs.";
+	if (loss != NULL)
+	{
+		pgraft_remove_slot(data, fork_lsn);
+		ereport(WARNING,
+				(errmsg("pgraft: replication slot \"%s\" did not survive the failover", NameStr(data->name)),
+				 errdetail("%s", loss), errhint(BEGIN_ANEW)));
+		return;
+	}
+	if (mark.fork_lsn != 0)
+		fork_lsn = Min(fork_lsn, mark.fork_lsn);
+	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {timeline, fork_lsn});
+}
+
+static void
+mark_slot(const ReplicationSlotPersistentData *data, TimeLineID timeline)
+{
+	PgraftSlotMark mark;
+	bool		is_marked = pgraft_read_mark(NameStr(data->name), &mark);
+
+	if (is_marked && mark.timeline == timeline)
+		return;
+	if (is_marked && PGRAFT_IS_LOGICAL(data))
+		take_over(data, mark, timeline);
+	else
+		pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {timeline, 0});
+}
+
+/* An error would end the worker.  One for a slot that was just dropped is not worth a line. */
+static bool
+try_to_mark(const ReplicationSlotPersistentData *data, TimeLineID timeline, bool may_log)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	volatile bool is_done = true;
+
+	PG_TRY();
+	{
+		mark_slot(data, timeline);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(caller);
+		LWLockReleaseAll();
+		if (MyReplicationSlot != NULL)
+			ReplicationSlotRelease();
+		if (may_log && SearchNamedReplicationSlot(NameStr(data->name), true) != NULL)
+			EmitErrorReport();
+		FlushErrorState();
+		is_done = false;
+	}
+	PG_END_TRY();
+	return is_done;
+}
+
+/*
+ * At each look at a primary.
+ */
+void
+pgraft_tend_slots(TimeLineID timeline)
+{
+	static PgraftSlotList before;
+	static PgraftSlotList now;
+	static bool has_failed = false;
+	bool		may_log = !has_failed;
+
+	pgraft_list_slots(&now, true);
+	if (!pgraft_slots_are_managed())
+		now.count = 0;
+	if (!has_failed && pgraft_are_same_slots(&before, &now, true))
+		return;
+	has_failed = false;
+	for (int i = 0; i < now.count; i++)
+		has_failed |= !try_to_mark(&now.slots[i].data, timeline, may_log);
+	pgraft_copy_slot_list(&before, &now);
+	pg_atomic_fetch_add_u32(&pgraft_shared()->gate.standbys.slot_moves, 1);
+	pgraft_wake_physical_senders();
+}
+
+/*
+ * Before a primary streams from the logical slot that this process holds.  Returns a position
+ * that the standbys must have first, or none.  With it they have the new mark, and do not
+ * refuse the consumer later for what it gets now.
+ */
+XLogRecPtr
+pgraft_check_consumer(XLogRecPtr start_lsn)
+{
+	const ReplicationSlotPersistentData *data = &MyReplicationSlot->data;
+	PgraftSlotMark mark;
+	XLogRecPtr	written;
+
+	if (!pgraft_is_failover_slot(data) || !pgraft_read_mark(NameStr(data->name), &mark))
+		return InvalidXLogRecPtr;
+	if (mark.timeline != pgraft_timeline())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: replication slot \"%s\" has not been checked since the failover",
+						NameStr(data->name)),
+				 errhint("Try again. If this lasts, see the server log.")));
+	if (mark.fork_lsn == 0)
+		return InvalidXLogRecPtr;
+	if (start_lsn > Max(mark.fork_lsn, data->confirmed_flush))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: the consumer of replication slot \"%s\" has changes that a failover has lost",
+						NameStr(data->name)),
+				 errdetail("It asks for WAL from %X/%X, but the former primary's WAL was kept only up to %X/%X.",
+						   LSN_FORMAT_ARGS(start_lsn), LSN_FORMAT_ARGS(mark.fork_lsn)),
+				 errhint(BEGIN_ANEW)));
+	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {mark.timeline, 0});
+	written = LogStandbySnapshot();
+	XLogFlush(written);
+	return written;
+}

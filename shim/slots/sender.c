@@ -1,0 +1,172 @@
+/*
+ * sender.c
+ *	  Sends the primary's slots to a member, between its WAL.
+ *
+ * Why it is hard: once a logical slot has moved on, vacuum removes rows that an older copy
+ * of it needs.  The WAL of that vacuum must not overtake the slot.  So the slots are looked
+ * at after each piece of WAL was read and before it is sent.  Mere progress is sent when
+ * the worker has noticed it (primary.c), a few times a second.
+ *
+ * PostgreSQL has no hook in a WAL sender, but its functions for the socket can be replaced.
+ * That is also where the sender passes after a standby's reply.
+ *
+ * Threading: the WAL sender of a member.
+ *
+ * On failure: an error ends the connection, and the member connects again.
+ */
+#include "slots/slots.h"
+
+#include "libpq/libpq.h"
+#include "utils/memutils.h"
+
+static PQcommMethods methods;
+static const PQcommMethods *next_methods;
+static bool is_taker = false;
+static bool is_streaming = false;
+
+/* What the member was told last in this stream. */
+static bool has_told = false;
+static PgraftSlotList told;
+static uint32 told_moves;
+static uint32 told_marks;
+
+static PgraftSlotList present;
+
+static void
+list_present(void)
+{
+	pgraft_list_slots(&present, true);
+	if (present.count > 0 && !pgraft_slots_are_managed())
+		present.count = 0;
+}
+
+static void
+append_slot(StringInfo message, const ReplicationSlotPersistentData *data)
+{
+	PgraftSlotEntry entry;
+	PgraftSlotMark mark;
+	int			start = message->len;
+
+	memset(&entry, 0, sizeof(entry));
+	memcpy(&entry.data, data, sizeof(entry.data));
+	appendBinaryStringInfo(message, (char *) &entry, sizeof(entry));
+	if (!PGRAFT_IS_LOGICAL(data))
+		return;
+	(void) pgraft_read_mark(NameStr(data->name), &mark);
+	pgraft_append_snapshot(message, data->restart_lsn);
+	entry.fork_lsn = mark.fork_lsn;
+	entry.snapshot_bytes = message->len - start - sizeof(entry);
+	memcpy(message->data + start, &entry, sizeof(entry));
+}
+
+static void
+describe(StringInfo message, const PgraftSlotList *list, XLogRecPtr flushed)
+{
+	PgraftSlotsHead head;
+
+	memset(&head, 0, sizeof(head));
+	head.type = PGRAFT_SLOTS_MESSAGE;
+	head.is_managed = pgraft_slots_are_managed();
+	head.has_mappings = list->count > 0 && pgraft_has_mappings();
+	head.entry_bytes = sizeof(PgraftSlotEntry);
+	head.count = list->count;
+	head.member_slots = list->member_slots;
+	head.flushed_lsn = flushed;
+	resetStringInfo(message);
+	appendBinaryStringInfo(message, (char *) &head, sizeof(head));
+	for (int i = 0; i < list->count; i++)
+		append_slot(message, &list->slots[i].data);
+}
+
+static void
+tell(void)
+{
+	PgraftStandbys *shared = &pgraft_shared()->gate.standbys;
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft slots",
+												  ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(scratch);
+	XLogRecPtr	flushed = pgraft_flushed_lsn();
+	StringInfoData message;
+
+	told_moves = pg_atomic_read_u32(&shared->slot_moves);
+	told_marks = pg_atomic_read_u32(&shared->slot_marks);
+	pg_read_barrier();
+	initStringInfo(&message);
+	list_present();
+
+	/* A slot that has moved meanwhile may have lost its snapshot before that was read. */
+	do
+	{
+		pgraft_copy_slot_list(&told, &present);
+		describe(&message, &told, flushed);
+		list_present();
+	} while (!pgraft_are_same_slots(&told, &present, false));
+	next_methods->putmessage_noblock('d', message.data, message.len);
+	has_told = true;
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(scratch);
+}
+
+static bool
+has_news(void)
+{
+	PgraftStandbys *shared = &pgraft_shared()->gate.standbys;
+
+	return !has_told || told_moves != pg_atomic_read_u32(&shared->slot_moves) ||
+		told_marks != pg_atomic_read_u32(&shared->slot_marks);
+}
+
+/* CopyBothResponse begins a stream; an error ends it. */
+static int
+put_message(char type, const char *bytes, size_t size)
+{
+	if (type == 'W' || type == 'E' || type == 'Z')
+	{
+		is_streaming = is_taker && type == 'W';
+		has_told = false;
+	}
+	return next_methods->putmessage(type, bytes, size);
+}
+
+static void
+put_message_later(char type, const char *bytes, size_t size)
+{
+	if (type == 'c')
+		is_streaming = false;
+	if (is_streaming && type == 'd' && size > 0 && bytes[0] == 'w')
+	{
+		list_present();
+		if (unlikely(has_news() || !pgraft_are_same_slots(&told, &present, false)))
+			tell();
+	}
+	next_methods->putmessage_noblock(type, bytes, size);
+}
+
+/* At each round of the sender's loop, after it has read the standby's replies. */
+static int
+flush_if_writable(void)
+{
+	PgraftStandbys *shared = &pgraft_shared()->gate.standbys;
+
+	if (unlikely(pg_atomic_read_u32(&shared->is_awaited) != 0) &&
+		pg_atomic_exchange_u32(&shared->is_awaited, 0) != 0)
+		ConditionVariableBroadcast(&shared->confirmed);
+	if (is_streaming && unlikely(has_news()) && !next_methods->is_send_pending())
+		tell();
+	return next_methods->flush_if_writable();
+}
+
+/*
+ * Called in the WAL sender of a member.  One of release 1.1 takes no slots.
+ */
+void
+pgraft_serve_member(bool takes_slots)
+{
+	is_taker = takes_slots;
+	next_methods = PqCommMethods;
+	methods = *PqCommMethods;
+	methods.putmessage = put_message;
+	methods.putmessage_noblock = put_message_later;
+	methods.flush_if_writable = flush_if_writable;
+	PqCommMethods = &methods;
+}

@@ -1,0 +1,102 @@
+/*
+ * slots.h
+ *	  Keeps the primary's replication slots on every server.
+ *
+ * The primary sends its slots to each member between the WAL, and always before WAL that
+ * was written after they changed.  So a standby has a slot as soon as it has any later
+ * commit, and its copy never needs rows that its own WAL removes.
+ *
+ * PostgreSQL's own synchronization (17 and later) is not used.  It needs
+ * hot_standby_feedback, looks as seldom as every 30 s, cannot copy a slot until its consumer
+ * has moved on, and knows no physical slots.
+ *
+ * Threading and failure: see the header of each file.
+ */
+#ifndef PGRAFT_KEPT_SLOTS_H
+#define PGRAFT_KEPT_SLOTS_H
+
+#include "shared/shared.h"
+
+#include "nodes/pg_list.h"
+
+/* Among the options of a member that understands the message below. */
+#define PGRAFT_SLOTS_OPTION " -c pgraft_member.slots=1"
+
+/* The first byte of that message; PostgreSQL's own are 'w' and 'k'. */
+#define PGRAFT_SLOTS_MESSAGE 'S'
+
+/* As in memory: physical replication needs one major version and architecture anyway. */
+typedef struct PgraftSlotsHead
+{
+	char		type;
+	bool		is_managed;		/* otherwise no slots follow */
+	bool		has_mappings;	/* pg_logical/mappings has files */
+	uint32		entry_bytes;	/* sizeof(PgraftSlotEntry) */
+	uint32		count;			/* of entries, each followed by its snapshot */
+	uint32		member_slots;	/* so many more a primary needs */
+	XLogRecPtr	flushed_lsn;	/* the slots fit at least the WAL up to here */
+} PgraftSlotsHead;
+
+typedef struct PgraftSlotEntry
+{
+	ReplicationSlotPersistentData data;
+	XLogRecPtr	fork_lsn;		/* of its mark */
+	uint64		snapshot_bytes; /* the file at restart_lsn; 0 = there is none */
+} PgraftSlotEntry;
+
+/* ---- kept.c: which slots are kept ---- */
+
+typedef struct PgraftSlot
+{
+	ReplicationSlotPersistentData data;
+	bool		is_active;
+} PgraftSlot;
+
+/* Of max_replication_slots places. */
+typedef struct PgraftSlotList
+{
+	int			count;
+	int			member_slots;
+	PgraftSlot *slots;
+} PgraftSlotList;
+
+#define PGRAFT_IS_LOGICAL(data) OidIsValid((data)->database)
+
+extern void pgraft_slots_init(PgraftStandbys *standbys);
+extern bool pgraft_slots_are_managed(void);
+extern bool pgraft_is_of_cluster(const ReplicationSlotPersistentData *data, bool is_marked);
+extern void pgraft_list_slots(PgraftSlotList *list, bool only_kept);
+extern void pgraft_copy_slot_list(PgraftSlotList *to, const PgraftSlotList *from);
+extern bool pgraft_is_same_slot(const ReplicationSlotPersistentData *a,
+								const ReplicationSlotPersistentData *b, bool with_progress);
+extern bool pgraft_are_same_slots(const PgraftSlotList *a, const PgraftSlotList *b, bool with_progress);
+extern void pgraft_remove_slot(const ReplicationSlotPersistentData *data, XLogRecPtr end_of_wal);
+
+/* ---- files.c: marks and snapshots ---- */
+
+/* A slot with a mark is the cluster's.  Any other on a standby is a user's. */
+typedef struct PgraftSlotMark
+{
+	TimeLineID	timeline;		/* of this server as the primary; 0 = it is a copy */
+	XLogRecPtr	fork_lsn;		/* of a failover since its consumer last connected */
+} PgraftSlotMark;
+
+extern bool pgraft_read_mark(const char *slot, PgraftSlotMark *mark);
+extern void pgraft_write_mark(const char *slot, PgraftSlotMark mark);
+extern void pgraft_append_snapshot(StringInfo message, XLogRecPtr lsn);
+extern void pgraft_write_snapshot(XLogRecPtr lsn, const char *bytes, size_t size);
+extern void pgraft_remove_snapshot(XLogRecPtr lsn);
+extern bool pgraft_has_mappings(void);
+extern bool pgraft_has_wal_at(XLogRecPtr lsn);
+
+/* ---- sender.c, copies.c, primary.c, findings.c ---- */
+
+extern void pgraft_serve_member(bool takes_slots);
+extern bool pgraft_receive_slots(const char *message, int size);
+extern void pgraft_tend_slots(TimeLineID timeline);
+extern XLogRecPtr pgraft_check_consumer(XLogRecPtr start_lsn);
+extern int32 pgraft_find_in_slots(PgraftFinding *findings);
+extern char *pgraft_missing_slots_query(void);
+extern PgraftFinding pgraft_missing_slots_finding(int32 node_id, const char *names);
+
+#endif							/* PGRAFT_KEPT_SLOTS_H */
