@@ -22,6 +22,7 @@
 #include "postmaster/bgwriter.h"
 #include "postmaster/postmaster.h"
 #include "replication/walreceiver.h"
+#include "slots/slots.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/pidfile.h"
@@ -236,6 +237,7 @@ look_at_primary(PgraftDatabase *seen)
 	pgraft_note_recovery_end();
 	seen->has_checkpoint = has_checkpoint(seen->timeline);
 	pgraft_list_standbys(seen);
+	pgraft_tend_slots((TimeLineID) seen->timeline);
 }
 
 /*
