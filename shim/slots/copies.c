@@ -19,6 +19,7 @@
 #include "utils/memutils.h"
 
 #define RETRY_MS 1000
+#define MOST_TRIES 10
 
 /* Of a message with WAL: its type, where the WAL begins, where the primary's ends, a time. */
 #define WAL_HEAD_BYTES 25
@@ -123,7 +124,7 @@ is_stale(const ReplicationSlotPersistentData *data, const Original *original)
 	{
 		const ReplicationSlotPersistentData *wanted = &original->entry.data;
 
-		/* One that has gone back was made anew, and is checked as a new one is. */
+		/* One that has gone back was made again, and is checked as a new one is. */
 		return pgraft_is_lost_slot(data) || data->database != wanted->database ||
 			(PGRAFT_IS_LOGICAL(data) && data->restart_lsn > wanted->restart_lsn);
 	}
@@ -158,7 +159,7 @@ remove_stale(void)
 static const char *
 obstacle_to(const ReplicationSlotPersistentData *wanted)
 {
-	if (here.count + (int) head.member_slots >= max_replication_slots)
+	if (here.count + Max(here.member_slots, (int) head.member_slots) >= max_replication_slots)
 		return "\"max_replication_slots\" is too low on this server.";
 	if (!PGRAFT_IS_LOGICAL(wanted))
 		return NULL;
@@ -279,16 +280,16 @@ keep(const Original *original)
 	}
 }
 
-/* PostgreSQL 14 leaves a slot in use when a WAL receiver ends with it. */
-static void
-follow_message(void)
+/*
+ * False if another process was first at a slot, as that of sync_replication_slots can be.
+ * PostgreSQL 14 would leave a slot in use when a WAL receiver ends with it.
+ */
+static bool
+try_to_follow(void)
 {
-	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft copies",
-												  ALLOCSET_DEFAULT_SIZES);
-	MemoryContext caller = MemoryContextSwitchTo(scratch);
+	MemoryContext caller = CurrentMemoryContext;
+	volatile bool is_done = true;
 
-	is_retried = head.count > 0;
-	retry_ms = pgraft_boot_ms() + RETRY_MS;
 	PG_TRY();
 	{
 		remove_stale();
@@ -298,12 +299,36 @@ follow_message(void)
 	}
 	PG_CATCH();
 	{
+		int			code = geterrcode();
+
+		MemoryContextSwitchTo(caller);
 		LWLockReleaseAll();
 		if (MyReplicationSlot != NULL)
 			ReplicationSlotRelease();
-		PG_RE_THROW();
+		if (code != ERRCODE_OBJECT_IN_USE && code != ERRCODE_DUPLICATE_OBJECT &&
+			code != ERRCODE_UNDEFINED_OBJECT)
+			PG_RE_THROW();
+		FlushErrorState();
+		is_done = false;
 	}
 	PG_END_TRY();
+	return is_done;
+}
+
+static void
+follow_message(void)
+{
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft copies",
+												  ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(scratch);
+
+	is_retried = head.count > 0;
+	retry_ms = pgraft_boot_ms() + RETRY_MS;
+	for (int tries = 1; !try_to_follow(); tries++)
+		if (tries == MOST_TRIES)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_IN_USE),
+					 errmsg("pgraft: other processes keep changing this standby's replication slots")));
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(scratch);
 }

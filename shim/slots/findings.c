@@ -22,7 +22,7 @@ finding_on_primary(const ReplicationSlotPersistentData *data)
 			.subject = SUBJECT,
 			.severity = "warning",
 			.text = psprintf("slot \"%s\" is lost: PostgreSQL has invalidated it", name),
-			.advice = "Drop the slot, create it again, and copy its consumer's data anew."
+			.advice = "Drop the slot, create it, and copy its consumer's data again."
 		};
 	if (!PGRAFT_IS_LOGICAL(data) || pgraft_is_failover_slot(data))
 		return (PgraftFinding) {0};

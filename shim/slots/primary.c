@@ -23,7 +23,7 @@
 #include "storage/standby.h"
 #include "utils/memutils.h"
 
-#define BEGIN_ANEW "Drop the slot if it exists, create it again, and copy the consumer's data anew."
+#define START_OVER "Drop the slot if it exists, create it, and copy the consumer's data again."
 
 /* Where a timeline begins; *parent is the one before. */
 static XLogRecPtr
@@ -50,16 +50,19 @@ take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLi
 	XLogRecPtr	fork_lsn = fork_of(timeline, &parent);
 	const char *loss = NULL;
 
-	if (data->confirmed_flush > fork_lsn)
+	/* No copy, and used on this timeline already: it was without "failover" for a while. */
+	if (data->confirmed_flush > fork_lsn && mark.timeline != 0)
+		fork_lsn = mark.fork_lsn = InvalidXLogRecPtr;
+	else if (data->confirmed_flush > fork_lsn)
 		loss = "Its consumer has received WAL that the failover has lost.";
 	else if (mark.timeline != parent && may_lack_rows(fork_lsn))
 		loss = "This server may have replayed WAL from the archive that removes rows which the slot needs.";
 	if (loss != NULL)
 	{
 		pgraft_remove_slot(data, fork_lsn);
-		ereport(WARNING,
+		ereport(LOG,
 				(errmsg("pgraft: replication slot \"%s\" did not survive the failover", NameStr(data->name)),
-				 errdetail("%s", loss), errhint(BEGIN_ANEW)));
+				 errdetail("%s", loss), errhint(START_OVER)));
 		return;
 	}
 	if (mark.fork_lsn != 0)
@@ -67,15 +70,16 @@ take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLi
 	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {timeline, fork_lsn});
 }
 
+/* After a promotion without management, a copy has simply been used. */
 static void
 mark_slot(const ReplicationSlotPersistentData *data, TimeLineID timeline)
 {
 	PgraftSlotMark mark;
 	bool		is_marked = pgraft_read_mark(NameStr(data->name), &mark);
 
-	if (is_marked && mark.timeline == timeline)
+	if (is_marked ? mark.timeline == timeline : !pgraft_slots_are_managed())
 		return;
-	if (is_marked && PGRAFT_IS_LOGICAL(data))
+	if (is_marked && PGRAFT_IS_LOGICAL(data) && pgraft_slots_are_managed())
 		take_over(data, mark, timeline);
 	else
 		pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {timeline, 0});
@@ -116,13 +120,14 @@ pgraft_tend_slots(TimeLineID timeline)
 	static PgraftSlotList before;
 	static PgraftSlotList now;
 	static bool has_failed = false;
+	static bool was_managed = false;
+	bool		is_managed = pgraft_slots_are_managed();
 	bool		may_log = !has_failed;
 
 	pgraft_list_slots(&now, true);
-	if (!pgraft_slots_are_managed())
-		now.count = 0;
-	if (!has_failed && pgraft_are_same_slots(&before, &now, true))
+	if (!has_failed && is_managed == was_managed && pgraft_are_same_slots(&before, &now, true))
 		return;
+	was_managed = is_managed;
 	has_failed = false;
 	for (int i = 0; i < now.count; i++)
 		has_failed |= !try_to_mark(&now.slots[i].data, timeline, may_log);
@@ -160,7 +165,7 @@ pgraft_check_consumer(XLogRecPtr start_lsn)
 						NameStr(data->name)),
 				 errdetail("It asks for WAL from %X/%X, but the former primary's WAL was kept only up to %X/%X.",
 						   LSN_FORMAT_ARGS(start_lsn), LSN_FORMAT_ARGS(mark.fork_lsn)),
-				 errhint(BEGIN_ANEW)));
+				 errhint(START_OVER)));
 	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {mark.timeline, 0});
 	written = LogStandbySnapshot();
 	XLogFlush(written);
