@@ -1,0 +1,323 @@
+// Replication slots survive every change of the primary, and their consumers get nothing that a
+// failover could lose.
+using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
+
+namespace PgRaft.Cluster.Tests;
+
+[Trait("Category", "versions")]
+public sealed class SlotTests : ServerTest
+{
+    private const string Slots =
+        "SELECT coalesce(string_agg(slot_name, ' ' ORDER BY slot_name), '') "
+        + "FROM pg_replication_slots WHERE slot_name !~ '^pgraft_'";
+
+    private const string Held =
+        "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' "
+        + "AND backend_type = 'walsender'";
+
+    private const string Changes =
+        "SELECT coalesce(string_agg(substring(data FROM '\\d+$'), ' '), '') "
+        + "FROM pg_logical_slot_get_changes('cdc', NULL, NULL) WHERE data ~ '^table public.load'";
+
+    private static readonly TimeSpan Rejoin = TimeSpan.FromSeconds(90);
+
+    [Fact]
+    public async Task Consumers_get_what_one_standby_has_and_nothing_that_a_failover_loses()
+    {
+        var (cluster, primary) = await StartAsync("'strict', failover_after => '60 s'");
+        var consumers = await ConsumersAsync(cluster);
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await using var slow = await FreezeSendersAsync(primary, "2");
+        await InsertAsync(primary, 1);
+        Assert.Equal(1, await consumers.HaveRowsOfAsync(primary));
+
+        await using var other = await FreezeSendersAsync(primary, "3");
+        await InsertUnconfirmedAsync(primary, 2);
+        await AreHeldAsync(primary);
+        if (await Consumers.VersionOfAsync(primary) >= 15)
+        {
+            var held = await Assert.ThrowsAsync<Npgsql.PostgresException>(
+                () => primary.ExecuteAsync($"SET statement_timeout = 500; {Changes}"));
+            Assert.Equal("57014", held.SqlState);
+        }
+
+        await primary.ExecuteAsync("SELECT pgraft_configure_failover(failover_after => '3 s')");
+        slow.Abandon();
+        other.Abandon();
+        await primary.KillAsync();
+        var next = await cluster.PrimaryAsync(Rejoin);
+        await InsertAsync(next, 3);
+
+        Assert.Equal(2, await consumers.HaveRowsOfAsync(next));
+        Assert.Equal([1, 3], consumers.Streamed().Order());
+        Assert.Equal("1 3", await next.ScalarAsync<string>(Changes));
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Slots_follow_the_primary_there_and_back_and_a_users_own_slot_stays()
+    {
+        var (cluster, first) = await StartAsync("'sync'");
+        var consumers = await ConsumersAsync(cluster);
+        await first.ExecuteAsync("SELECT pg_create_physical_replication_slot('backup', true)");
+        await first.ExecuteAsync("SELECT pg_create_physical_replication_slot('gone')");
+        await InsertAsync(first, 1);
+        await HaveSlotsAsync(cluster.Servers.Servers, "backup gone stream subscriber");
+        Assert.Equal("timeline 0 fork 0/0\n", MarkOn(cluster.Servers[2]));
+        await Poll.UntilAsync("a mark", () => MarkOn(first) == "timeline 1 fork 0/0\n");
+
+        var second = await SwitchOverAsync(cluster, 2);
+        await Poll.UntilAsync("a copy", () => MarkOn(first) == "timeline 0 fork 0/0\n");
+        await first.ExecuteAsync("SELECT pg_create_physical_replication_slot('own', true)");
+        await second.ExecuteAsync("SELECT pg_drop_replication_slot('gone')");
+        await HaveSlotsAsync([first], "backup own stream subscriber");
+        await HaveSlotsAsync([cluster.Servers[3]], "backup stream subscriber");
+        Assert.Contains("\"own\" is this standby's own", await FindingsAsync(first));
+        Assert.Equal("", await FindingsAsync(second));
+        Assert.Equal("off", await first.ScalarAsync<string>("SHOW hot_standby_feedback"));
+        await InsertAsync(second, 2);
+        await second.ExecuteAsync(
+            "SELECT pg_replication_slot_advance('backup', pg_current_wal_flush_lsn())");
+        const string Kept =
+            "SELECT restart_lsn::text FROM pg_replication_slots WHERE slot_name = 'backup'";
+        string kept = await second.ScalarAsync<string>(Kept);
+        await Poll.UntilAsync("the copy moves", () => first.ScalarAsync<string>(Kept), kept.Equals);
+
+        await SwitchOverAsync(cluster, 1);
+        await InsertAsync(first, 3);
+        Assert.Equal(3, await consumers.HaveRowsOfAsync(first));
+        await first.KillAsync();
+        var last = await cluster.PrimaryAsync(Rejoin);
+        await InsertAsync(last, 4);
+        Assert.Equal(4, await consumers.HaveRowsOfAsync(last));
+        await first.StartAsync();
+        await HaveSlotsAsync(cluster.Servers.Servers, "backup own stream subscriber");
+    }
+
+    // Decoding from the slot's position alone would wait for the open transaction, and skip it.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_transaction_that_was_open_while_the_slot_moved_is_not_skipped()
+    {
+        var (cluster, primary) = await StartAsync("'sync'");
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await using var early = await primary.OpenAsync();
+        await using var late = await primary.OpenAsync();
+        await early.ExecuteAsync("BEGIN; INSERT INTO load VALUES (0, 1)");
+        await primary.ExecuteAsync("CHECKPOINT");
+        await late.ExecuteAsync("BEGIN; INSERT INTO load VALUES (0, 2)");
+        await early.ExecuteAsync("COMMIT");
+        Assert.Equal("1", await primary.ScalarAsync<string>(Changes));
+        for (int i = 0; i < 2; i++)
+        {
+            await primary.ExecuteAsync("CHECKPOINT");
+            Assert.Equal("", await primary.ScalarAsync<string>(Changes));
+        }
+
+        await late.ExecuteAsync("COMMIT");
+        await primary.ExecuteAsync("ALTER TABLE load ADD more int");
+        await primary.ExecuteAsync("VACUUM");
+
+        var next = await SwitchOverAsync(cluster, 2);
+
+        Assert.Equal("2", await next.ScalarAsync<string>(Changes));
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task In_async_consumers_do_not_wait_and_one_that_has_a_lost_commit_is_refused()
+    {
+        var (cluster, primary) = await StartAsync("'async'");
+        var consumers = await ConsumersAsync(cluster);
+        await HaveSlotsAsync(cluster.Servers.Servers, "stream subscriber");
+        await using var frozen = await FreezeSendersAsync(primary, "[23]");
+        await InsertAsync(primary, 1);
+        Assert.Equal(1, await consumers.HaveRowsOfAsync(primary));
+
+        frozen.Abandon();
+        await primary.KillAsync();
+        await InsertAsync(await cluster.PrimaryAsync(Rejoin), 2);
+
+        await consumers.Subscriber.WaitForLogAsync("has changes that a failover has lost");
+    }
+
+    // The marks stand for a slot that was without "failover" for a while, and for a copy that came
+    // to a standby before the WAL that its consumer had got.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Past_the_fork_a_copy_is_removed_and_the_servers_own_slot_is_not()
+    {
+        var (_, primary) = await StartAsync("'sync'");
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        string mark = Path.Combine(primary.DataDirectory, "pg_replslot", "cdc", "pgraft");
+        Task IsOwnAsync() =>
+            Poll.UntilAsync("a mark", () => File.ReadAllText(mark) == "timeline 1 fork 0/0\n");
+        await IsOwnAsync();
+
+        await File.WriteAllTextAsync(
+            mark, "timeline 7 fork 0/0\n", TestContext.Current.CancellationToken);
+        await primary.ExecuteAsync("SELECT pg_create_physical_replication_slot('one')");
+        await IsOwnAsync();
+
+        await File.WriteAllTextAsync(
+            mark, "timeline 0 fork 0/0\n", TestContext.Current.CancellationToken);
+        await primary.ExecuteAsync("SELECT pg_create_physical_replication_slot('two')");
+        await primary.WaitForLogAsync("\"cdc\" did not survive the failover");
+        await HaveSlotsAsync([primary], "one two");
+    }
+
+    // Before 16, replay does not notice that it removes rows which a copy needs.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_copy_that_missed_a_vacuum_in_the_archive_gives_an_error_and_no_changes()
+    {
+        string archive = await TestRun.NewDirectoryAsync("archive");
+        var (cluster, primary) = await StartAsync("'async', max_lag => 1000000000", s =>
+        {
+            s.Settings["wal_level"] = "logical";
+            s.Settings["archive_mode"] = "on";
+            s.Settings["archive_command"] = $"'cp %p {archive}/t && mv {archive}/t {archive}/%f'";
+            s.Settings["restore_command"] = $"'cp {archive}/%f %p'";
+        });
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await HaveSlotsAsync(cluster.Servers.Servers, "cdc");
+        await using var frozen = await FreezeSendersAsync(primary, "[23]");
+        await InsertAsync(primary, 1);
+        await primary.ExecuteAsync("ALTER TABLE load RENAME number TO other");
+        await primary.ExecuteAsync("SELECT pg_drop_replication_slot('cdc')");
+        await primary.ExecuteAsync("VACUUM pg_attribute");
+        string last = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
+        await Poll.UntilAsync("archived", () => File.Exists(Path.Combine(archive, last)));
+
+        frozen.Abandon();
+        await primary.KillAsync();
+        var next = await cluster.PrimaryAsync(Rejoin);
+
+        Assert.Equal(1, await next.ScalarAsync<long>("SELECT count(*) FROM load"));
+        var refusal = await Assert.ThrowsAsync<Npgsql.PostgresException>(
+            () => next.ScalarAsync<string>(Changes));
+        Assert.Matches("42704|55000", refusal.SqlState);
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Consumers_continue_with_a_primary_that_is_alone_and_delay_no_shutdown()
+    {
+        var (cluster, primary) = await StartAsync("'sync'");
+        var consumers = await ConsumersAsync(cluster);
+        Task stop;
+        await using (await FreezeSendersAsync(primary, "[23]"))
+        {
+            await InsertAsync(primary, 1);
+            Assert.Equal(1, await consumers.HaveRowsOfAsync(primary));
+            await primary.ExecuteAsync(
+                "SELECT pgraft_configure_failover('strict', failover_after => '60 s')");
+            await Poll.UntilAsync(
+                "commits wait",
+                () => primary.ScalarAsync<bool>(
+                    "SELECT current_setting('synchronous_standby_names') <> ''"));
+            await InsertUnconfirmedAsync(primary, 2);
+            int[] held = await AreHeldAsync(primary);
+
+            stop = primary.StopAsync();
+
+            await Poll.UntilAsync("their senders end", () => held.All(ServerProcesses.HasEnded));
+            Assert.Equal([1], consumers.Streamed());
+        }
+
+        await stop;
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_slot_that_is_not_kept_is_a_finding_and_copies_go_with_the_management()
+    {
+        var (cluster, primary) = await StartAsync(
+            "'sync'", s => s.Settings["wal_level"] = s.NodeId == 3 ? "replica" : "logical");
+        await Consumers.CreateSlotAsync(primary, "cdc");
+
+        await cluster.Servers[3].WaitForLogAsync("\"cdc\" of the primary cannot be kept");
+        await Poll.UntilAsync(
+            "a finding", () => FindingsAsync(primary),
+            "a failover to node 3 would lose the slots \"cdc\"".Equals);
+        if (await Consumers.VersionOfAsync(primary) >= 17)
+        {
+            await primary.ExecuteAsync(
+                "SELECT pg_create_logical_replication_slot('plain', 'pgoutput')");
+            Assert.Contains("\"plain\" would not survive", await FindingsAsync(primary));
+        }
+
+        foreach (var server in cluster.Servers.Servers)
+        {
+            server.Settings["pgraft.manage_replication"] = "off";
+            await server.ReloadAsync();
+        }
+
+        await Poll.UntilAsync(
+            "detached", () => primary.ScalarAsync<bool>("SELECT pgraft_detach()"));
+        await InsertAsync(primary, 1);
+        await HaveSlotsAsync([cluster.Servers[2]], "");
+    }
+
+    private static Task InsertAsync(TestServer server, int number) =>
+        server.ExecuteAsync($"INSERT INTO load VALUES (0, {number})");
+
+    private static Task InsertUnconfirmedAsync(TestServer server, int number) =>
+        server.ExecuteAsync(
+            $"SET synchronous_commit = local; INSERT INTO load VALUES (0, {number})");
+
+    private static string MarkOn(TestServer server) =>
+        File.ReadAllText(Path.Combine(server.DataDirectory, "pg_replslot", "backup", "pgraft"));
+
+    private static Task<string> FindingsAsync(TestServer server) => server.ScalarAsync<string>(
+        "SELECT coalesce(string_agg(finding, '; '), '') FROM pgraft.settings_check "
+        + "WHERE name = 'replication slots'");
+
+    private static Task<int[]> AreHeldAsync(TestServer primary) => Poll.UntilAsync(
+        "both consumers wait", () => primary.ScalarAsync<int[]>($"SELECT ARRAY({Held})"),
+        pids => pids.Length == 2);
+
+    private static async Task<Freezer> FreezeSendersAsync(TestServer primary, string nodes) =>
+        await Freezer.ProcessesAsync(await primary.ScalarAsync<int[]>(
+            "SELECT array_agg(pid) FROM pg_stat_replication WHERE application_name ~ $1",
+            $"^pgraft_{nodes}_"));
+
+    private static async Task HaveSlotsAsync(IEnumerable<TestServer> servers, string names)
+    {
+        foreach (var server in servers)
+        {
+            await Poll.UntilAsync(
+                $"node {server.NodeId} has the slots {names}",
+                () => server.ScalarAsync<string>(Slots), names.Equals, Rejoin);
+        }
+    }
+
+    private static async Task<TestServer> SwitchOverAsync(ManagedCluster cluster, int to)
+    {
+        await cluster.SettledAsync(Rejoin);
+        await Poll.UntilAsync(
+            "a switchover",
+            () => cluster.Servers[3].ScalarAsync<bool>("SELECT pgraft_switchover($1)", to));
+        await cluster.FollowedAsync(cluster.Servers[to], Rejoin);
+        return cluster.Servers[to];
+    }
+
+    private async Task<(ManagedCluster Cluster, TestServer Primary)> StartAsync(
+        string rules, Action<TestServer>? configure = null)
+    {
+        var cluster = await ManagedCluster.StartAsync(
+            configure: configure ?? (s => s.Settings["wal_level"] = "logical"),
+            prepare: s => s.ExecuteAsync("CREATE TABLE load (client int, number int)"));
+        Keep(cluster.Servers);
+        await cluster.Servers[1].ExecuteAsync($"SELECT pgraft_configure_failover({rules})");
+        return (cluster, cluster.Servers[1]);
+    }
+
+    private async Task<Consumers> ConsumersAsync(ManagedCluster cluster)
+    {
+        var consumers = await Consumers.StartAsync(cluster, cluster.Servers[1]);
+        Own(consumers);
+        return consumers;
+    }
+}
