@@ -13,7 +13,7 @@ internal sealed record ChaosOptions
     public const string Usage =
         "PgRaft.Chaos [--seconds N] [--seed N] [--nodes N] [--faults KIND,...] "
         + "[--database async|sync|strict] [--pauses N] [--host-losses N] [--busy SECONDS] "
-        + "[--secure] [--keep-history] "
+        + "[--secure] [--keep-history] [--consumers] "
         + "[--witness] [--stale-reads] [--blind-swaps] [--archive-hole] [--output DIRECTORY]";
 
     /// <summary>How long faults are injected, founding and final checks not counted.</summary>
@@ -35,6 +35,9 @@ internal sealed record ChaosOptions
 
     /// <summary>The last node of a database has no server.</summary>
     public bool HasWitness { get; init; }
+
+    /// <summary>A subscriber and pg_recvlogical read the database's inserts.</summary>
+    public bool HasConsumers { get; init; }
 
     /// <summary>Another one: swaps do not compare and are recorded as if they had.</summary>
     public bool BlindSwaps { get; init; }
@@ -87,7 +90,9 @@ internal sealed record ChaosOptions
             string blind = BlindSwaps ? " --blind-swaps" : "";
             string hole = ArchiveHole ? " --archive-hole" : "";
             string witness = HasWitness ? " --witness" : "";
-            string all = $"{faults}{database}{witness}{secure}{stale}{blind}{hole}".Trim();
+            string consumers = HasConsumers ? " --consumers" : "";
+            string all = $"{faults}{database}{witness}{consumers}{secure}{stale}{blind}{hole}"
+                .Trim();
             return all.Length == 0 ? "" : $" OPTIONS='{all}'";
         }
     }
@@ -112,7 +117,9 @@ internal sealed record ChaosOptions
         }
 
         options.CheckFaults();
-        return options;
+        return options is { HasConsumers: true, Database: null or "async" }
+            ? throw new ArgumentException("--consumers needs --database sync or strict")
+            : options;
     }
 
     private ChaosOptions? With(string name)
@@ -122,6 +129,7 @@ internal sealed record ChaosOptions
             "--secure" => this with { Secure = true },
             "--keep-history" => this with { KeepHistory = true },
             "--witness" => this with { HasWitness = true },
+            "--consumers" => this with { HasConsumers = true },
             "--stale-reads" => this with { StaleReads = true },
             "--blind-swaps" => this with { BlindSwaps = true },
             "--archive-hole" => this with { ArchiveHole = true },

@@ -52,7 +52,7 @@ internal sealed class DatabaseRun(
             options.Nodes, network?.PlaceOf(options.Nodes - 1) ?? ServerPlace.Loopback);
         await using var cluster = await ManagedCluster.StartAsync(
             options.Nodes - (witness is null ? 0 : 1),
-            server => Configure(server, disks[server.NodeId - 1], archive, witness),
+            server => Configure(server, disks[server.NodeId - 1], archive, witness, options),
             placeOf: network is null ? null : id => network.PlaceOf(id - 1),
             walDiskOf: id => walDisks[id - 1], hasDefaults: true);
         await cluster.Servers[1].ExecuteAsync(
@@ -69,8 +69,14 @@ internal sealed class DatabaseRun(
 
     // Without syncs none can hang. Recycled WAL takes little of a disk that is to run full.
     private static void Configure(
-        TestServer server, Preload? disk, WalArchive archive, WitnessNode? witness)
+        TestServer server, Preload? disk, WalArchive archive, WitnessNode? witness,
+        ChaosOptions options)
     {
+        if (options.HasConsumers)
+        {
+            server.Settings["wal_level"] = "logical";
+        }
+
         witness?.ShareSecretWith(server);
         if (server.NodeId == 1)
         {
@@ -94,12 +100,15 @@ internal sealed class DatabaseRun(
         await InsertLoad.HaveRowsOfAsync(cluster.Servers.Servers, first);
         _maxLagBytes = await first.ScalarAsync<long>("SELECT max_lag_bytes FROM pgraft.failover");
         await using var restore = await RestoreCheck.BeginAsync(archive, first);
+        await using var consumers =
+            options.HasConsumers ? await Consumers.StartAsync(cluster, first) : null;
         archive.BeginOutages(options.Seed);
         await AllStretchesAsync(
             load, await first.ScalarAsync<long>("SELECT count(*) FROM accounts"), end);
         await load.StopAsync();
         if (_isHealed)
         {
+            await (consumers is null ? Task.CompletedTask : CheckConsumersAsync(consumers));
             await CheckArchiveAsync(restore, load);
         }
 
@@ -110,6 +119,12 @@ internal sealed class DatabaseRun(
                 options.Output, $"{options.Database}-{options.Nodes}-{options.Seed}");
             cluster.SaveLogs(evidence);
             restore.SaveEvidence(evidence);
+            if (consumers is not null)
+            {
+                File.Copy(
+                    consumers.Subscriber.LogFile, Path.Combine(evidence, "subscriber.log"), true);
+            }
+
             if (faults.Witness is { } witness)
             {
                 File.Copy(witness.LogFile, Path.Combine(evidence, "witness.log"), overwrite: true);
@@ -137,6 +152,21 @@ internal sealed class DatabaseRun(
             _freshReads = fresh.Judged;
         }
         while (DateTime.UtcNow < end && _violations.Count == 0);
+    }
+
+    // That the primary has every acknowledged row was checked after each stretch.
+    private async Task CheckConsumersAsync(Consumers consumers)
+    {
+        try
+        {
+            var primary = await cluster.SettledAsync(HealLimit);
+            int rows = await consumers.HaveRowsOfAsync(primary, HealLimit);
+            show($"the subscriber and the stream have the primary's {rows} rows, and no others");
+        }
+        catch (TimeoutException e)
+        {
+            _violations.Add(e.Message);
+        }
     }
 
     private async Task CheckArchiveAsync(RestoreCheck restore, InsertLoad load)
