@@ -114,7 +114,7 @@ public sealed class UnarchivedWalTests : ServerTest
         await File.WriteAllTextAsync(OutageOf(old), "", TestContext.Current.CancellationToken);
         await Poll.UntilAsync(
             "the archiver gives up",
-            () => old.Log()[seen..].Contains("will try again later", StringComparison.Ordinal),
+            () => old.Log()[seen..].Split("archive command failed").Length > 6,
             Patience);
         File.Delete(OutageOf(old));
 
