@@ -46,6 +46,7 @@ static char *tls_ca_key_file = "";
 bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
 char	   *pgraft_role_change_command = "";
+char	   *pgraft_clone_command = "";
 
 static char *shown_address = "";
 static char *zone = "";
@@ -263,6 +264,10 @@ define_replication(GucStringAssignHook assign_role)
 	DefineCustomStringVariable("pgraft.role_change_command",
 							   "Shell command that runs when this server's role changes; %r is primary, standby or fenced.",
 							   NULL, &pgraft_role_change_command, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY,
+							   NULL, NULL, NULL);
+	DefineCustomStringVariable("pgraft.clone_command",
+							   "Shell command that restores a base backup into %p, in place of pg_basebackup.",
+							   NULL, &pgraft_clone_command, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY,
 							   NULL, NULL, NULL);
 	define_string("pgraft.shared_settings",
 				  "Names of the settings that this server has from the cluster; set by pgraft.",

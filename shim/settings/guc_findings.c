@@ -151,6 +151,9 @@ check_replication(FindingList *list)
 		{!restart_after_crash, {
 			"restart_after_crash", "critical", "this server cannot become a standby automatically",
 		"Switch it on, and reload."}},
+		{pgraft_manage_replication && !pgraft_has_program(), {
+			"pgraft.manage_replication", "critical", "the program pgraft is not installed beside PostgreSQL's, so this server cannot be rewound or copied",
+		"Install pgraft with its program, and reload."}},
 		{!wal_log_hints && !DataChecksumsEnabled(), {
 			"wal_log_hints", "warning", "pg_rewind refuses this server, so it is copied as a whole if it has diverged",
 		"Switch it on, and restart; or switch on data checksums with pg_checksums."}},

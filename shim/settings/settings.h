@@ -37,6 +37,7 @@ extern char *pgraft_tls_ca_file;
 extern bool pgraft_manage_replication;
 extern char *pgraft_role;
 extern char *pgraft_role_change_command;
+extern char *pgraft_clone_command;
 
 extern struct config_generic *pgraft_find_setting(const char *name);
 extern void pgraft_define_settings(GucStringAssignHook assign_role);
@@ -123,5 +124,10 @@ extern char *pgraft_data_dir_path(void);
 extern char *pgraft_socket_path(void);
 extern char *pgraft_in_data_dir(const char *name);
 extern bool pgraft_data_dir_is_inside(void);
+
+/* ---- program.c ---- */
+
+extern char *pgraft_program_path(void);
+extern bool pgraft_has_program(void);
 
 #endif							/* PGRAFT_SETTINGS_H */
