@@ -117,8 +117,9 @@ sources_in = $(shell find $(1) $(TOP)/build \( -name bin -o -name obj \) -prune 
 	\( -name '*.cs' -o -name '*.csproj' -o -name '*.props' -o -name '*.targets' -o -name '*.html' -o -name notices.sh \) -print) \
 	$(wildcard $(TOP)/global.json $(TOP)/.editorconfig)
 CORE_SOURCES = $(filter-out $(TOP)/src/PgRaft.Cli/%,$(call sources_in,$(TOP)/src))
-PROGRAM := $(ARTIFACTS)/program/pgraft
-PROGRAM_DIR := $(if $(NEXT)$(WITHOUT_PROGRAM),,$(ARTIFACTS)/program)
+# The stand-in for the next release rewinds and copies with this release's program.
+PROGRAM := $(TOP)/artifacts/program/pgraft
+PROGRAM_DIR := $(if $(WITHOUT_PROGRAM),,$(TOP)/artifacts/program)
 
 # build/setup.sh puts the .NET SDK there on machines that have none.
 SDK := $(TOP)/artifacts/dotnet/lib/dotnet
@@ -169,7 +170,7 @@ GIVE_BACK = ; status=$$?; $(OWNER) give-back; exit $$status
 .PHONY: all shim core program install uninstall setup stage demo test test-all test-long chaos fault-runs mutations \
 	pictures verify fix bench clean distclean give-back check-headers check-dotnet
 
-all: shim core $(if $(PROGRAM_DIR),program) ## build the shim, the core and, unless WITHOUT_PROGRAM=1, the program
+all: shim core $(if $(NEXT),,$(if $(PROGRAM_DIR),program)) ## build the shim, the core and, unless WITHOUT_PROGRAM=1, the program
 
 check-headers:
 	@test -f "$$($(PG_CONFIG) --includedir-server 2>/dev/null)/postgres.h" || { \

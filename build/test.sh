@@ -322,9 +322,6 @@ main()
     parse_options "$@"
     choose_tests
     [ "$set_of_tests" = long ] || export PGRAFT_TIME_LIMITS=${PGRAFT_TIME_LIMITS:-off}
-
-    # Only tests on real servers need the compiled program, and none of those of every day.
-    [ "$set_of_tests" != everyday ] || export WITHOUT_PROGRAM=1
     forget_results "${tiers[@]}"
     choose_stage
     make_scratch

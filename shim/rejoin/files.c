@@ -1,6 +1,6 @@
 /*
  * files.c
- *	  File operations for replacing a server's data.
+ *	  File operations of the postmaster.
  *
  * PostgreSQL's own raise errors, which end a postmaster, or follow links.  Nothing here
  * follows a link while it removes.
@@ -10,7 +10,7 @@
  * On failure: false, and a line in the log with the file and the reason; errno stays.
  */
 #ifndef _GNU_SOURCE
-#define _GNU_SOURCE				/* syncfs */
+#define _GNU_SOURCE				/* nftw */
 #endif
 #include "rejoin/rejoin.h"
 
@@ -71,37 +71,6 @@ pgraft_exists(const char *path)
 	struct stat st;
 
 	return lstat(path, &st) == 0;
-}
-
-bool
-pgraft_is_link(const char *path)
-{
-	struct stat st;
-
-	return lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
-}
-
-/* By whatever links and mounts the two are reached. */
-bool
-pgraft_is_same_file(const char *one, const char *other)
-{
-	struct stat a;
-	struct stat b;
-
-	return strcmp(one, other) == 0 ||
-		(stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino);
-}
-
-char *
-pgraft_read_link(const char *path)
-{
-	char		target[PATH_MAX];
-	ssize_t		length = readlink(path, target, sizeof(target));
-
-	if (length >= 0)
-		return pnstrdup(target, length);
-	(void) pgraft_file_failed("read link", path);
-	return NULL;
 }
 
 /* A directory that does not exist has no entries. */
@@ -192,48 +161,6 @@ pgraft_create_empty(const char *path)
 	return pgraft_exists(path) || write_file(path, "", 0, pg_file_create_mode);
 }
 
-bool
-pgraft_copy_small_file(const char *from, const char *to)
-{
-	StringInfoData content;
-
-	return read_file(from, &content) && write_file(to, content.data, content.len, pg_file_create_mode);
-}
-
-bool
-pgraft_make_directory(const char *path)
-{
-	return MakePGDirectory(path) == 0 || errno == EEXIST ||
-		pgraft_file_failed("create directory", path);
-}
-
-/* In place of the link that is there, if any. */
-bool
-pgraft_set_link(const char *path, const char *target)
-{
-	return ((unlink(path) == 0 || errno == ENOENT) && symlink(target, path) == 0) ||
-		pgraft_file_failed("create link", path);
-}
-
-bool
-pgraft_rename(const char *from, const char *to)
-{
-	if (rename(from, to) == 0)
-		return true;
-	ereport(LOG,
-			(errcode_for_file_access(),
-			 errmsg("pgraft: could not rename \"%s\" to \"%s\": %m", from, to)));
-	return false;
-}
-
-static bool
-walk(const char *path, int (*visit) (const char *, const struct stat *, int, struct FTW *))
-{
-	int			result = nftw(path, visit, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
-
-	return result == 0 || (result < 0 && pgraft_file_failed("read directory", path));
-}
-
 static int
 remove_entry(const char *path, const struct stat *st, int kind, struct FTW *position)
 {
@@ -244,34 +171,10 @@ remove_entry(const char *path, const struct stat *st, int kind, struct FTW *posi
 bool
 pgraft_remove_tree(const char *path)
 {
-	return (!pgraft_exists(path) && errno == ENOENT) || walk(path, remove_entry);
-}
+	int			result;
 
-static int
-set_own_mode(const char *path, const struct stat *st, int kind, struct FTW *position)
-{
-	mode_t		mode = S_ISDIR(st->st_mode) ? pg_dir_create_mode : pg_file_create_mode;
-
-	return S_ISLNK(st->st_mode) || (st->st_mode & ACCESSPERMS) == mode || chmod(path, mode) == 0 ||
-		pgraft_file_failed("change the permissions of", path) ? 0 : 1;
-}
-
-/* Gives the group the access that it has to this server's data directory, and no more. */
-bool
-pgraft_set_own_modes(const char *path)
-{
-	return walk(path, set_own_mode);
-}
-
-/* Not sync(), which also waits for an archive that does not answer, and reports nothing. */
-bool
-pgraft_sync_file_system(const char *path)
-{
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-	bool		is_synced = (fd >= 0 && syncfs(fd) == 0) ||
-		pgraft_file_failed("synchronize the file system of", path);
-
-	if (fd >= 0)
-		close(fd);
-	return is_synced;
+	if (!pgraft_exists(path) && errno == ENOENT)
+		return true;
+	result = nftw(path, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
+	return result == 0 || (result < 0 && pgraft_file_failed("read directory", path));
 }

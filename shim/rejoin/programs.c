@@ -1,13 +1,14 @@
 /*
  * programs.c
- *	  Runs programs of PostgreSQL in a postmaster that has no children.
+ *	  Runs the program pgraft, or another postgres, in a postmaster that has no children.
  *
- * Why it is hard: pg_rewind and the single-user server remove postmaster.pid, without
- * which pg_ctl would start a second server.  It is put back at once, and rejoin.lock
- * keeps a second one from the data in the meantime.
+ * Why it is hard: another postgres removes postmaster.pid, without which pg_ctl would
+ * start a second server.  It is put back at once, and rejoin.lock keeps a second one from
+ * the data in the meantime.
  *
  * Threading: the postmaster, with signals blocked, so that a request to stop is seen as
- * pending.  That ends the program and then the postmaster.
+ * pending.  That ends the program and then the postmaster.  The worker's main thread may
+ * run a program that ends at once.
  *
  * On failure: false; the program's output is in the server's log, and its error is kept
  * for the member's note.
@@ -18,6 +19,7 @@
 #include "rejoin/rejoin.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/file.h>
 #include <sys/mman.h>
@@ -29,15 +31,21 @@
 
 #define LOCK "rejoin.lock"
 #define LOCK_FILE "postmaster.pid"
-#define PROGRAM_POLL_US 1000L
+#define PROGRAM_POLL_MS 20
+#define ENDING_POLL_US 1000L
 #define PAUSE_POLLS_A_SECOND 20
 #define NOT_EXECUTED 127
+#define PART_BYTES 4096
+
+/* Such a line is logged as the server's own, with what follows a tab as its detail. */
+#define OWN_LINE "pgraft: "
 
 /* A program's standard error, which passes through here on its way to the log. */
 typedef struct Messages
 {
-	int			fd;				/* -1 = they go to the log directly */
-	StringInfoData text;		/* as far as it was passed on */
+	int			pipe[2];
+	StringInfoData text;
+	bool		is_kept;		/* else the text has only what is not passed on yet */
 } Messages;
 
 /* What postmaster.pid should contain; NULL while nothing removes it. */
@@ -85,8 +93,8 @@ is_stop_pending(bool only_immediate)
 		(!only_immediate && (sigismember(&pending, SIGTERM) || sigismember(&pending, SIGINT)));
 }
 
-void
-pgraft_exit_if_stopped(void)
+static void
+exit_if_stopped(void)
 {
 	if (!is_stop_pending(false))
 		return;
@@ -101,23 +109,13 @@ pgraft_pause(int seconds)
 {
 	for (int i = 0; i < seconds * PAUSE_POLLS_A_SECOND; i++)
 	{
-		pgraft_exit_if_stopped();
+		exit_if_stopped();
 		pg_usleep(1000000L / PAUSE_POLLS_A_SECOND);
 	}
 }
 
-/* A file that only the program has, and that ends with it. */
-static bool
-offer_service(const char *text)
-{
-	int			fd = memfd_create("pgraft service", 0);
-
-	return fd >= 0 && write(fd, text, strlen(text)) == (ssize_t) strlen(text) &&
-		setenv("PGSERVICEFILE", psprintf("/proc/self/fd/%d", fd), 1) == 0;
-}
-
 /*
- * PR_SET_PDEATHSIG does not reach the process that pg_basebackup forks.  So the kernel is
+ * PR_SET_PDEATHSIG does not reach the processes that a program starts.  So the kernel is
  * told to kill the whole group when the postmaster's end of a pipe is closed.
  */
 static bool
@@ -137,11 +135,11 @@ become_program(const PgraftProgram *program, int output, int errors, pid_t paren
 			   const int lifeline[2])
 {
 	char	  **argv = palloc0((list_length(program->arguments) + 2) * sizeof(char *));
-	sigset_t	none;
+	sigset_t	blocked;
 	ListCell   *cell;
 
-	argv[0] = psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path,
-					   program->name);
+	argv[0] = program->path != NULL ? pstrdup(program->path) :
+		psprintf("%.*s/%s", (int) (strrchr(my_exec_path, '/') - my_exec_path), my_exec_path, program->name);
 	foreach(cell, program->arguments)
 		argv[foreach_current_index(cell) + 1] = lfirst(cell);
 	foreach(cell, program->environment)
@@ -150,37 +148,63 @@ become_program(const PgraftProgram *program, int output, int errors, pid_t paren
 	(void) end_group_with(lifeline);
 	for (int signo = 1; signo < NSIG; signo++)
 		(void) signal(signo, SIG_DFL);
-	sigemptyset(&none);
-	(void) sigprocmask(SIG_SETMASK, &none, NULL);
+	sigemptyset(&blocked);
+	if (!program->must_finish)
+		sigaddset(&blocked, SIGTERM);
+	(void) sigprocmask(SIG_SETMASK, &blocked, NULL);
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (getppid() == parent && freopen("/dev/null", "r", stdin) != NULL &&
-		(output < 0 || dup2(output, STDOUT_FILENO) >= 0) &&
-		(errors < 0 || dup2(errors, STDERR_FILENO) >= 0) &&
-		(program->service == NULL || offer_service(program->service)))
+		(output < 0 || dup2(output, STDOUT_FILENO) >= 0) && dup2(errors, STDERR_FILENO) >= 0)
 		execv(argv[0], argv);
 	(void) pgraft_file_failed("execute", argv[0]);
 	_exit(NOT_EXECUTED);
 }
 
 static void
-pass_on(Messages *messages)
+log_line(const char *line, int length)
 {
-	char		part[4096];
-	ssize_t		size;
+	int			end = (int) strcspn(line, "\t\n");
+	int			rest = (int) strcspn(line + end, "\n");
 
-	while (messages->fd >= 0 && (size = pread(messages->fd, part, sizeof(part), messages->text.len)) > 0)
+	if (strncmp(line, OWN_LINE, strlen(OWN_LINE)) == 0)
+		ereport(LOG,
+				(errmsg_internal("%.*s", end, line),
+				 rest > 1 ? errdetail_internal("%.*s", rest - 1, line + end + 1) : 0));
+	else if (write(STDERR_FILENO, line, length) != length)
+		return;
+}
+
+/* Whole lines, unless one is long or the last.  False = nothing has come. */
+static bool
+pass_on(Messages *messages, int timeout_ms)
+{
+	struct pollfd wanted = {.fd = messages->pipe[0], .events = POLLIN};
+	StringInfo	text = &messages->text;
+	char		part[PART_BYTES];
+	ssize_t		size = poll(&wanted, 1, timeout_ms) > 0 ? read(wanted.fd, part, sizeof(part)) : -1;
+
+	appendBinaryStringInfo(text, part, (int) Max(size, 0));
+	while (text->cursor < text->len)
 	{
-		appendBinaryStringInfo(&messages->text, part, (int) size);
-		if (write(STDERR_FILENO, part, size) != size)
-			return;
+		const char *line = text->data + text->cursor;
+		const char *end = memchr(line, '\n', text->len - text->cursor);
+		int			length = end != NULL ? (int) (end + 1 - line) : text->len - text->cursor;
+
+		if (end == NULL && size != 0 && length < PART_BYTES)
+			break;
+		log_line(line, length);
+		text->cursor += length;
 	}
+	if (!messages->is_kept && text->cursor == text->len)
+		resetStringInfo(text);
+	return size > 0;
 }
 
 /* Its first line with an error; all that it has said if that is in another language. */
 static char *
 error_of(const PgraftProgram *program, const char *messages, int status)
 {
-	const char *line = strstr(messages, program->keeps_error ? "FATAL:" : psprintf("%s: error: ", program->name));
+	const char *line = strstr(messages, "FATAL:");
 
 	if (line != NULL)
 		return pnstrdup(line, strcspn(line, "\n"));
@@ -188,13 +212,7 @@ error_of(const PgraftProgram *program, const char *messages, int status)
 		psprintf("%s failed: %s", program->name, wait_result_to_str(status));
 }
 
-static bool
-is_server(const PgraftProgram *program)
-{
-	return strcmp(program->name, "postgres") == 0;
-}
-
-/* A single-user server replaces postmaster.pid by its own, so that is put back afterwards only. */
+/* Another postgres replaces postmaster.pid by its own, so that is put back afterwards only. */
 static bool
 wait_for_program(const PgraftProgram *program, pid_t child, Messages *messages)
 {
@@ -203,55 +221,55 @@ wait_for_program(const PgraftProgram *program, pid_t child, Messages *messages)
 
 	while ((ended = waitpid(child, &status, WNOHANG)) == 0)
 	{
-		if (is_stop_pending(program->must_finish))
+		if (is_stop_pending(true))
 			(void) kill(-child, SIGKILL);
-		pg_usleep(PROGRAM_POLL_US);
-		if (!is_server(program))
-			keep_lock_file();
-		pass_on(messages);
+		else if (is_stop_pending(program->must_finish))
+			(void) kill(child, SIGTERM);
+		if (!pass_on(messages, PROGRAM_POLL_MS))
+			pg_usleep(ENDING_POLL_US);
 	}
 	keep_lock_file();
-	pass_on(messages);
+	while (pass_on(messages, 0))
+		;
 	if (ended == child && status == 0)
 		return true;
 	if (!program->keeps_error)
-		pgraft_exit_if_stopped();
+		exit_if_stopped();
 	ereport(LOG, (errmsg("pgraft: %s failed: %s", program->name, wait_result_to_str(status))));
 	pgraft_keep_error(error_of(program, messages->text.data, status));
 	return false;
 }
 
+static void
+close_if_open(int fd)
+{
+	if (fd >= 0)
+		close(fd);
+}
+
 /*
- * Runs a program and waits for it.
+ * Runs a program and waits for it.  What it leaves running is killed.
  */
 bool
 pgraft_run_program(const PgraftProgram *program)
 {
 	int			output = program->output == NULL ? -1 : memfd_create("pgraft output", MFD_CLOEXEC);
-	Messages	messages = {.fd = is_server(program) && !program->keeps_error ? -1 :
-	memfd_create("pgraft messages", MFD_CLOEXEC)};
+	Messages	messages = {.pipe = {-1, -1}, .is_kept = program->keeps_error};
 	pid_t		parent = getpid();
-	int			lifeline[2];
-	bool		has_pipe = (program->output == NULL || output >= 0) && pipe(lifeline) == 0;
-	pid_t		child = has_pipe ? fork() : -1;
-	bool		is_done;
+	int			lifeline[2] = {-1, -1};
+	pid_t		child = (program->output == NULL || output >= 0) && pipe(lifeline) == 0 &&
+		pipe2(messages.pipe, O_CLOEXEC) == 0 ? fork() : -1;
+	bool		is_done = child >= 0 || pgraft_file_failed("start", program->name);
 
 	if (child == 0)
-		become_program(program, output, messages.fd, parent, lifeline);
+		become_program(program, output, messages.pipe[1], parent, lifeline);
+	close_if_open(messages.pipe[1]);
 	initStringInfo(&messages.text);
-	is_done = child < 0 ? pgraft_file_failed("start", program->name) :
-		wait_for_program(program, child, &messages);
-	if (messages.fd >= 0)
-		close(messages.fd);
-	if (has_pipe)
-	{
-		close(lifeline[0]);
-		close(lifeline[1]);
-	}
-	if (output >= 0)
-	{
-		is_done = is_done && lseek(output, 0, SEEK_SET) == 0 && pgraft_read_rest(output, program->output);
-		close(output);
-	}
+	is_done = is_done && wait_for_program(program, child, &messages) &&
+		(output < 0 || (lseek(output, 0, SEEK_SET) == 0 && pgraft_read_rest(output, program->output)));
+	close_if_open(lifeline[1]);
+	close_if_open(lifeline[0]);
+	close_if_open(messages.pipe[0]);
+	close_if_open(output);
 	return is_done;
 }

@@ -5,8 +5,9 @@
  * pg_rewind needs a data directory that nobody uses.  When the worker ends with
  * status 2, the postmaster ends all its children and is about to start them again;
  * in between it calls on_crash_restart(), which replaces it by a new one.  That finds
- * the task before it has opened a port, carries it out, and replaces itself once more,
- * because it had read settings and control file before.
+ * the task before it has opened a port, has the program pgraft carry it out
+ * (src/PgRaft.Cli/Rejoin), and replaces itself once more, because it had read settings and
+ * control file before.
  *
  * The task is a file in data_dir, which outlives whatever happens on the way: any
  * later start goes on with it, from the stage that the file names.
@@ -25,7 +26,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "access/xlog.h"
+#include "catalog/catversion.h"
 #include "common/hashfn.h"
+#include "common/relpath.h"
 #include "libpq/pqsignal.h"
 #include "storage/fd.h"
 #include "utils/memutils.h"
@@ -33,28 +37,23 @@
 #define TASK "rejoin"
 #define FAILURE "rejoin.failed"
 
-/* Release 1.1 listed the old data's places there. */
-#define OBSOLETE_PLACES "rejoin.used"
+/* Of the words that the program gets; see ServerVerb.cs. */
+#define INTERFACE "1"
 
 /* A source that is gone must not hold this server up for hours. */
 #define SOURCE_LIMITS "connect_timeout=5 keepalives_idle=5 keepalives_interval=2 keepalives_count=3 tcp_user_timeout=10000"
 
 #define MOST_TRIES 5
 #define CONFIGURATION_PAUSE_S 5
-#define LONGEST_PAUSE_S 60
+#define CHECK_AGAIN_MS 2000
 
 /* After a failure that will happen again the member stays in the cluster for so long. */
 #define HOLD_S 30
 
-/* As in the file. */
-static const char *const stage_names[] = {"rewind", "aside", "clone", "place"};
-
 typedef struct Task
 {
-	PgraftStage stage;
+	char	   *stage;
 	char	   *source;
-	int			failed_copies;
-	char	   *refusal;		/* why the last try has failed, if the next will too */
 } Task;
 
 static shmem_startup_hook_type previous_startup_hook = NULL;
@@ -63,16 +62,17 @@ static shmem_startup_hook_type previous_startup_hook = NULL;
 static bool
 read_task(Task *task)
 {
+	static const char *const stages[] = {"rewind", "aside", "clone", "place"};
 	char	   *path = pgraft_in_data_dir(TASK);
 	char	   *text = pgraft_read_text(path);
 	char	   *stage = strsep(&text, " ");
 
 	if (!pgraft_exists(path))
 		return false;
-	for (size_t i = 0; i < lengthof(stage_names) && text != NULL; i++)
-		if (strcmp(stage, stage_names[i]) == 0)
+	for (size_t i = 0; i < lengthof(stages) && text != NULL; i++)
+		if (strcmp(stage, stages[i]) == 0)
 		{
-			*task = (Task) {.stage = (PgraftStage) i, .source = pchomp(text)};
+			*task = (Task) {.stage = stage, .source = pchomp(text)};
 			return true;
 		}
 	ereport(FATAL,
@@ -81,12 +81,6 @@ read_task(Task *task)
 			 errdetail("This server was being rewound or copied, and its data may be incomplete."),
 			 errhint("Replace the data by a base backup of the primary, and remove that file.")));
 	return false;
-}
-
-static bool
-write_task(PgraftStage stage, const char *source)
-{
-	return pgraft_write_text(pgraft_in_data_dir(TASK), psprintf("%s %s\n", stage_names[stage], source));
 }
 
 /* The name tells the source which epoch's primary is meant; see standbys.c. */
@@ -116,6 +110,70 @@ recent_failure(const char *source)
 	return pchomp(text + 1);
 }
 
+static List *
+arguments_for(char *action)
+{
+	char	   *bindir = pstrdup(my_exec_path);
+	List	   *words = list_make3("for-server", INTERFACE, action);
+
+	get_parent_directory(bindir);
+	words = lappend(words, psprintf("bindir=%s", bindir));
+	words = lappend(words, psprintf("data_directory=%s", DataDir));
+	words = lappend(words, psprintf("config_file=%s", ConfigFileName));
+	words = lappend(words, psprintf("data_dir=%s", pgraft_data_dir_path()));
+	words = lappend(words, psprintf("node_id=%d", pgraft_node_id));
+	words = lappend(words, psprintf("postmaster=%d", (int) PostmasterPid));
+	words = lappend(words, "major=" PG_MAJORVERSION);
+	words = lappend(words, "tablespace_entry=" TABLESPACE_VERSION_DIRECTORY);
+	words = lappend(words, GetConfigOption("restore_command", false, false)[0] != '\0' ? "restores=on" : "restores=off");
+	return list_concat(words, pgraft_command_line_settings());
+}
+
+/*
+ * Runs the program; false = that has failed.  *refusal is why the data is not replaced, or
+ * empty.  The worker only asks; the postmaster has the task carried out.
+ */
+static bool
+ask_program(bool is_check, char **refusal)
+{
+	PgraftProgram program = {
+		.name = "pgraft", .path = pgraft_program_path(), .output = makeStringInfo(),
+		.arguments = arguments_for(is_check ? "check" : "rejoin"),
+		.environment = list_make1(psprintf("PGRAFT_CLONE_COMMAND=%s", pgraft_clone_command)),
+		.must_finish = is_check, .keeps_error = is_check
+	};
+	bool		is_done;
+
+	if (!pgraft_has_program())
+	{
+		*refusal = psprintf("the program %s, which rewinds and copies, cannot be run: %s; install it with the extension",
+							program.path, strerror(errno));
+		return false;
+	}
+	(void) pgraft_take_error();
+	is_done = pgraft_run_program(&program);
+	*refusal = is_done ? pgraft_make_printable(program.output->data) :
+		psprintf("the program %s has failed: %s", program.path, pgraft_take_error());
+	return is_done;
+}
+
+/* NULL = there is none.  An order that is refused comes again several times a second. */
+static const char *
+find_obstacle(void)
+{
+	static char known[sizeof(((PgraftDatabase *) NULL)->error)];
+	static int64 until_ms = 0;
+	char	   *refusal;
+
+	if (known[0] == '\0' || pgraft_boot_ms() >= until_ms)
+	{
+		(void) ask_program(true, &refusal);
+		strlcpy(known, pgraft_make_printable(refusal), sizeof(known));
+		until_ms = pgraft_boot_ms() + CHECK_AGAIN_MS;
+	}
+	return known[0] == '\0' ? NULL : known;
+}
+
 /*
  * In the worker, before it prepares the restart.  False with the reason, which the member shows.
  */
@@ -126,8 +184,9 @@ pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server)
 	MemoryContext caller = MemoryContextSwitchTo(scratch);
 	const char *refusal = NULL;
 
-	if (order->join != PGRAFT_JOIN_FOLLOW && (refusal = pgraft_check_layout()) == NULL)
-		refusal = recent_failure(source_of(order->epoch, order->conninfo));
+	if (order->join != PGRAFT_JOIN_FOLLOW &&
+		(refusal = recent_failure(source_of(order->epoch, order->conninfo))) == NULL)
+		refusal = find_obstacle();
 	if (refusal != NULL)
 	{
 		server->status = PGRAFT_WRONG_STATE;
@@ -144,77 +203,17 @@ pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server)
 bool
 pgraft_plan_rejoin(int32 join, int64 epoch, const char *source)
 {
-	return write_task(join == PGRAFT_JOIN_CLONE ? PGRAFT_STAGE_CLONE : PGRAFT_STAGE_DRY_RUN,
-					  source_of(epoch, source));
+	return pgraft_write_text(pgraft_in_data_dir(TASK),
+							 psprintf("%s %s\n", join == PGRAFT_JOIN_CLONE ? "clone" : "rewind",
+									  source_of(epoch, source)));
 }
 
-/* Whether the old data is in place, and this server can start as it is. */
+/* Whether the old data is in place, and this server can start as it is.  A stub has no pg_xact. */
 static bool
 is_unchanged(const Task *task)
 {
-	return task->stage == PGRAFT_STAGE_DRY_RUN ||
-		(task->stage == PGRAFT_STAGE_CLONE && !pgraft_is_stub_data_dir());
-}
-
-/* A rewind that is cut short cannot be repeated, so the file says "clone" before it begins. */
-static PgraftStage
-set_aside_and_rewind(Task *task, const PgraftSource *source)
-{
-	if (!pgraft_exchange() || !write_task(PGRAFT_STAGE_CLONE, task->source))
-		return PGRAFT_STAGE_REWIND;
-	task->stage = PGRAFT_STAGE_CLONE;
-	return pgraft_rewind(source) ? PGRAFT_STAGE_PLACE : PGRAFT_STAGE_CLONE;
-}
-
-static PgraftStage
-clone_or_count(Task *task, const PgraftSource *source)
-{
-	char	   *error;
-
-	(void) pgraft_take_error();
-	if (pgraft_clone(source))
-		return PGRAFT_STAGE_PLACE;
-	error = pgraft_take_error();
-	if (++task->failed_copies > 1)
-		task->refusal = psprintf("the primary's data could not be copied: %s%s",
-								 error[0] != '\0' ? error : "see the server's log",
-								 pgraft_exists(PGRAFT_ASIDE) ?
-								 "; if there is no room, remove " PGRAFT_ASIDE " in the data directory" : "");
-	return PGRAFT_STAGE_CLONE;
-}
-
-/* The data has the primary's timelines now, and the member remembers that. */
-static bool
-put_in_place(void)
-{
-	char	   *next = pgraft_in_data_dir(PGRAFT_NEXT_RECORD);
-
-	return pgraft_create_empty("standby.signal") && pgraft_forget_wal_mark() && pgraft_exchange() &&
-		pgraft_remove_leftovers() && pgraft_remove_tree(pgraft_in_data_dir(OBSOLETE_PLACES)) &&
-		(!pgraft_exists(next) || durable_rename(next, pgraft_in_data_dir(PGRAFT_RECORD), LOG) == 0);
-}
-
-/* Returns the next stage; the same if this one has failed. */
-static PgraftStage
-carry_out_stage(Task *task)
-{
-	PgraftSource *source;
-
-	task->refusal = is_unchanged(task) ? pgraft_check_layout() : NULL;
-	if (task->refusal != NULL)
-		return task->stage;
-	if (task->stage == PGRAFT_STAGE_PLACE)
-		return put_in_place() ? PGRAFT_STAGE_DONE : PGRAFT_STAGE_PLACE;
-	source = pgraft_find_source(task->source, !is_unchanged(task), &task->refusal);
-
-	/* Unless the data was being set aside before a crash, it is still in place. */
-	if (source == NULL)
-		return task->stage == PGRAFT_STAGE_REWIND && !pgraft_exists(PGRAFT_OLD) ?
-			PGRAFT_STAGE_DRY_RUN : task->stage;
-	if (task->stage == PGRAFT_STAGE_DRY_RUN)
-		return pgraft_prepare_rewind(source);
-	return task->stage == PGRAFT_STAGE_REWIND ? set_aside_and_rewind(task, source) :
-		clone_or_count(task, source);
+	return strcmp(task->stage, "rewind") == 0 ||
+		(strcmp(task->stage, "clone") == 0 && pgraft_exists("pg_xact"));
 }
 
 /* Without the task the next record means nothing. */
@@ -226,55 +225,36 @@ end_task(void)
 }
 
 static bool
-give_up(const Task *task)
+give_up(const Task *task, char *refusal)
 {
 	if (!pgraft_create_empty("standby.signal") || !end_task())
 		return false;
-	(void) (pgraft_empty_places(PGRAFT_COPY) && pgraft_remove_tree(PGRAFT_COPY));
-	if (task->refusal != NULL)
+	if (refusal[0] != '\0')
 		(void) pgraft_write_text(pgraft_in_data_dir(FAILURE),
-								 psprintf("%u %s\n", hash_of(task->source), task->refusal));
+								 psprintf("%u %s\n", hash_of(task->source), pgraft_make_printable(refusal)));
 	ereport(LOG, (errmsg("pgraft: this server is starting with its present data, to look for the primary")));
 	return true;
 }
 
-/* One try of one stage; false = the task is over. */
+/*
+ * One run of the program; false = the task is over.  The program repeats what fails, and
+ * ends in order when it has removed the task, or wants it given up.
+ */
 static bool
-take_step(Task *task, int *failures)
+run_task(int *failures)
 {
-	PgraftStage next;
+	char	   *refusal;
+	bool		is_in_order = ask_program(false, &refusal);
+	Task		task;
 
-	pgraft_exit_if_stopped();
-	ereport(LOG, (errmsg("pgraft: making this server a standby (%s)", stage_names[task->stage])));
-	next = carry_out_stage(task);
-	if (next == PGRAFT_STAGE_DONE && pgraft_remove_tree(pgraft_in_data_dir(FAILURE)) && end_task())
-	{
-		ereport(LOG, (errmsg("pgraft: this server can follow the primary now")));
+	if (!read_task(&task))
 		return false;
-	}
-	if (next != task->stage && next != PGRAFT_STAGE_DONE && write_task(next, task->source))
-	{
-		task->stage = next;
-		return true;
-	}
-	if (task->refusal != NULL)
-		ereport(LOG, (errmsg("pgraft: this server's data was not replaced: %s", task->refusal)));
-	if ((++*failures >= MOST_TRIES || task->refusal != NULL) && is_unchanged(task) && give_up(task))
+	if (!is_in_order)
+		ereport(LOG, (errmsg("pgraft: this server's data was not replaced: %s", refusal)));
+	if ((is_in_order || ++*failures >= MOST_TRIES) && is_unchanged(&task) && give_up(&task, refusal))
 		return false;
-
-	/* Each copy is a load on the primary, and a question is not. */
-	pgraft_pause(Min(1 << Min(Max(task->failed_copies - 1, 0), 16), LONGEST_PAUSE_S));
+	pgraft_pause(1);
 	return true;
-}
-
-/* Somebody has put another database here since the task was planned; that is never replaced. */
-static bool
-is_other_database(void)
-{
-	ControlFileData *control = pgraft_read_control(".");
-	uint64		expected = pgraft_expected_identity().system_id;
-
-	return control != NULL && expected != 0 && control->system_identifier != expected;
 }
 
 /*
@@ -282,14 +262,14 @@ is_other_database(void)
  * primary is there, so that the worker can learn of the next, and plan anew.
  */
 static void
-carry_out(Task *task)
+carry_out(void)
 {
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft rejoin", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller;
 	int			failures = 0;
 
 	pgraft_lock_out_others();
-	if (is_other_database() || pgraft_is_recovered())
+	if (pgraft_is_other_database() || pgraft_is_recovered())
 	{
 		ereport(LOG,
 				(pgraft_is_recovered()
@@ -301,7 +281,7 @@ carry_out(Task *task)
 		return;
 	}
 	caller = MemoryContextSwitchTo(scratch);
-	while (take_step(task, &failures))
+	while (run_task(&failures))
 		MemoryContextReset(scratch);
 	MemoryContextSwitchTo(caller);
 }
@@ -365,7 +345,7 @@ pgraft_rejoin_install(void)
 	if (read_task(&task))
 	{
 		(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);
-		carry_out(&task);
+		carry_out();
 		pgraft_replace_postmaster();
 	}
 	pgraft_check_restored_data();

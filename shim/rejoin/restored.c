@@ -14,6 +14,10 @@
 
 #define RESTORED "restored"
 
+/* In the backup_label of data that was rewound, and of a copy that pgraft has made. */
+#define REWIND_LABEL "\nBACKUP METHOD: pg_rewind\n"
+#define CLONE_LABEL "\nLABEL: pgraft rejoin\n"
+
 /* A rewind, and a copy that pgraft has just made, lose no acknowledged commit. */
 static bool
 is_backup(void)
@@ -22,8 +26,7 @@ is_backup(void)
 
 	if (label == NULL)
 		return pgraft_exists("backup_label");
-	return strstr(label, PGRAFT_REWIND_LABEL) == NULL &&
-		strstr(label, "\nLABEL: " PGRAFT_CLONE_LABEL "\n") == NULL;
+	return strstr(label, REWIND_LABEL) == NULL && strstr(label, CLONE_LABEL) == NULL;
 }
 
 static bool

@@ -3,6 +3,7 @@
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Rejoin;
 
 namespace PgRaft.Cli;
 
@@ -10,6 +11,11 @@ internal static class Program
 {
     private static int Main(string[] arguments)
     {
+        if (arguments is [ServerVerb.Name, ..])
+        {
+            return (int)ServerVerb.Run();
+        }
+
         var output = new Output(arguments.Contains("--json"));
         try
         {

@@ -58,7 +58,8 @@ internal sealed class Verbs(Output output)
             "token --ttl 10m", "token --revoke 3fa9c1d2"),
         Verb(
             "join", "Copy the database to this host, and add it as a standby.",
-            [Contact, TokenText, TokenFile, .. OfMember, Port, Replace, AsWitness], JoinCluster,
+            [Contact, TokenText, TokenFile, .. OfMember, Port, Replace, CloneWith, AsWitness],
+            JoinCluster,
             "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B",
             "join 10.0.1.11 --token TOKEN --witness"),
         Verb(
@@ -67,8 +68,9 @@ internal sealed class Verbs(Output output)
             "witness -D /var/lib/pgraft-witness"),
         Verb(
             "reinit", "Copy the database to this standby again. Its old data is set aside.",
-            [Yes, StallLimit], g => new Reinit(SetupOptions.Of(g), Server(g), output).Run(),
-            "reinit"),
+            [Yes, StallLimit, CloneWith],
+            g => new Reinit(SetupOptions.Of(g), Server(g), output).Run(),
+            "reinit", "reinit --clone-command 'pgbackrest --stanza=db --pg1-path=%p restore'"),
         Verb(
             "undo", "Take back an init, a join or a reinit that has not finished.", [],
             g => new Undo(Server(g), output).Run(), "undo"),

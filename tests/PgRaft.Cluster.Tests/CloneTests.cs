@@ -8,15 +8,13 @@ namespace PgRaft.Cluster.Tests;
 
 public sealed class CloneTests : ServerTest
 {
-    private const string Record = "database";
-
     [Fact]
     [Trait("Category", "versions")]
     public async Task A_standby_whose_history_is_not_the_clusters_is_copied_anew()
     {
         var cluster = await ScatteredAsync();
         var standby = cluster.Servers[2];
-        await MakeStrangeAsync(standby);
+        await ScatteredData.MakeStrangeAsync(standby);
         await ScatteredData.AddOthersFilesAsync(standby);
         string unreadable = Path.Combine(cluster.Servers[1].DataDirectory, "unreadable");
         await Command.RunAsync("install", "-m", "0", "/dev/null", unreadable);
@@ -43,7 +41,7 @@ public sealed class CloneTests : ServerTest
     {
         var cluster = await ScatteredAsync();
         var standby = cluster.Servers[2];
-        await MakeStrangeAsync(standby);
+        await ScatteredData.MakeStrangeAsync(standby);
         await ForbidWritingAsync(standby, "pg_serial");
         await using (await HeldCopies.OnAsync(cluster.Servers[1]))
         {
@@ -273,17 +271,6 @@ public sealed class CloneTests : ServerTest
 
         // Until pg_ctl has seen it, the next start takes the dead postmaster for a live one.
         await starting;
-    }
-
-    // As after the loss of data_dir together with a promotion by hand.
-    private static async Task MakeStrangeAsync(TestServer standby)
-    {
-        await standby.StopAsync();
-        string path = Path.Combine(standby.DirectoryBeside, Record);
-        string text = await File.ReadAllTextAsync(path);
-        await File.WriteAllTextAsync(
-            path, text.Replace("\"origin\":-9", "\"origin\":-8", StringComparison.Ordinal)
-                .Replace("\"epoch\":1", "\"epoch\":0", StringComparison.Ordinal));
     }
 
     private static async Task CheckCopiedAsync(ManagedCluster cluster, TestServer standby)

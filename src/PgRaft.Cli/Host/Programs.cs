@@ -24,9 +24,11 @@ internal static class Programs
     /// <param name="asCaller">As root, if the caller is.</param>
     /// <param name="isProgress">Gets each line of standard error; true drops the line.</param>
     /// <param name="environment">NAME=VALUE, instead of the caller's.</param>
+    /// <param name="variables">NAME=VALUE, in addition.</param>
     public static ProgramResult TryRun(
         string program, string[] arguments, bool asCaller = false,
-        Func<string, bool>? isProgress = null, string[]? environment = null)
+        Func<string, bool>? isProgress = null, string[]? environment = null,
+        string[]? variables = null)
     {
         var start = new ProcessStartInfo(program, arguments)
         {
@@ -47,10 +49,12 @@ internal static class Programs
         if (environment is [_, ..])
         {
             start.Environment.Clear();
-            foreach (string[] variable in environment.Select(entry => entry.Split('=', 2)))
-            {
-                start.Environment[variable[0]] = variable[^1];
-            }
+        }
+
+        foreach (string entry in (string[])[.. environment ?? [], .. variables ?? []])
+        {
+            string[] variable = entry.Split('=', 2);
+            start.Environment[variable[0]] = variable[^1];
         }
 
         using var process = Owner.AsCaller(() => Process.Start(start))!;

@@ -60,6 +60,9 @@ internal static class Options
     public static readonly Option<bool> Replace = Flag(
         "--replace", "Set aside the database that this host has.");
 
+    public static readonly Option<string> CloneWith = Text(
+        "--clone-command", "COMMAND", "Restores a backup into %p, in place of pg_basebackup.");
+
     public static readonly Option<bool> AsWitness = Flag(
         "--witness", "Only vote, without PostgreSQL. Default of -D: /var/lib/pgraft-witness.");
 

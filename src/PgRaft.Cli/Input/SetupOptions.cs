@@ -2,13 +2,14 @@
 // Threading: immutable. Failure: CommandException.
 using System.CommandLine;
 using System.Net;
+using PgRaft.Cli.Rejoin;
 
 namespace PgRaft.Cli.Input;
 
 internal sealed record SetupOptions(
     string? Name, string? Address, string? Zone, int? Port, int? RaftPort, string[] Networks,
     string? AuthorityFile, string? CertificateFile, string? KeyFile, TimeSpan StallLimit,
-    bool NoRestart, bool Replace, bool IsConfirmed)
+    bool NoRestart, bool Replace, bool IsConfirmed, CloneCommand? CloneCommand)
 {
     private const int LongestName = 63;
 
@@ -33,8 +34,14 @@ internal sealed record SetupOptions(
             Read(Options.KeyFile, Path.GetFullPath),
             Duration.Parse(given.GetValue(Options.StallLimit) ?? "2m"),
             given.GetValue(Options.NoRestart), given.GetValue(Options.Replace),
-            given.GetValue(Options.Yes));
+            given.GetValue(Options.Yes), Read(Options.CloneWith, ParseCommand));
     }
+
+    private static CloneCommand ParseCommand(string text) =>
+        new CloneCommand(text) is var command && command.Problem is { } problem
+            ? throw new CommandException(
+                ExitCode.Usage, problem, "Write it as 'pgbackrest --pg1-path=%p ... restore'.")
+            : command;
 
     private static string Checked(string text, Func<char, bool> isFit, string what, string rule) =>
         text.Length <= LongestName && text.All(isFit)

@@ -1,4 +1,5 @@
-// The copy of the database for join and reinit.
+// The copy of the database for join and reinit. It is made and checked as the postmaster's is
+// (Rejoin/BaseBackup.cs), but its place is an empty directory, and it brings its settings.
 //
 // Old data is renamed, and only data that was never used is deleted. The copy goes into a directory
 // with a random name, so an interrupted one is removed without a look at anything else. It loses
@@ -8,10 +9,13 @@ using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+using PgRaft.Cli.Rejoin;
 
 namespace PgRaft.Cli.Setup;
 
 internal sealed partial class DataCopy(LocalServer server, Installation installation, Output output)
+    : IToolRunner
 {
     public const string PartialName = "pgraft.partial.";
     public const string OldName = ".old.";
@@ -59,8 +63,10 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
     /// <summary>Takes the journal to <see cref="Stage.Starting"/>.</summary>
     /// <param name="journal">At any stage.</param>
     /// <param name="cluster">Has the primary.</param>
+    /// <param name="command">Takes the place of pg_basebackup.</param>
     /// <param name="adapt">Gets the directory of the complete copy.</param>
-    public void Run(Journal journal, ClusterAccess cluster, Action<string>? adapt = null)
+    public void Run(
+        Journal journal, ClusterAccess cluster, CloneCommand? command, Action<string>? adapt = null)
     {
         if (journal.Stage == Stage.Preparing)
         {
@@ -69,7 +75,7 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
 
         if (journal.Stage <= Stage.Copying)
         {
-            string copy = Copy(journal, cluster);
+            string copy = Copy(journal, cluster, command);
             MakeStandby(copy);
             adapt?.Invoke(copy);
             journal.Enter(Stage.Placing, server);
@@ -174,7 +180,7 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
         Files.Rename(server.Data, old.Aside);
     }
 
-    private string Copy(Journal journal, ClusterAccess cluster)
+    private string Copy(Journal journal, ClusterAccess cluster, CloneCommand? command)
     {
         using var primary = cluster.OpenPrimary();
 
@@ -195,18 +201,52 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
         journal.Copy = PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
         journal.Enter(Stage.Copying, server);
         string copy = $"{server.Data}/{journal.Copy}";
-        string source = ReplicationLogin.ConnInfo(server.PasswordFile, primary.Server);
-        output.Step("Copy", $"from {primary.Server}, after a checkpoint there");
-        Programs.Checked("pg_basebackup", Programs.TryRun(
-            installation.PathOf("pg_basebackup"),
-            [
-                "--pgdata", copy, "--checkpoint=fast", "--progress", "--no-password",
-                "--no-manifest",
-                "--dbname", $"{source} application_name={journal.Copy}",
-            ],
-            isProgress: ShowProgress));
-        return installation.SystemId(copy) == journal.SystemId ? copy : throw new CommandException(
-            ExitCode.Refused, $"{primary.Server} has another database than this cluster's");
+        var source = Identify(primary.Server, journal);
+        if (command is null)
+        {
+            output.Step("Copy", $"from {primary.Server}, after a checkpoint there");
+            BaseBackup.Take(source, copy, "--progress", "--no-manifest");
+        }
+        else
+        {
+            output.Step("Copy", "by the clone command");
+            BaseBackup.Restore(source, copy, command);
+
+            // Such a command prepares a recovery of its own, in the directory that it was given.
+            File.Delete($"{copy}/recovery.signal");
+            Files.Edit($"{copy}/postgresql.auto.conf", text => text.Replace(
+                Files.AsBytes(copy), Files.AsBytes(server.Data), StringComparison.Ordinal));
+        }
+
+        foreach (string path in Files.List($"{copy}/pg_tblspc").Append(copy))
+        {
+            Disk.SyncFileSystem(path);
+        }
+
+        return copy;
+    }
+
+    private Source Identify(Endpoint primary, Journal journal)
+    {
+        var login = new ConnectionString(
+            $"{ReplicationLogin.ConnInfo(server.PasswordFile, primary)} "
+                + $"application_name={journal.Copy}");
+        var source =
+            new Source(this, login, login.To(primary.Host, $"{primary.Port}", journal.Major));
+        source.Identify();
+        return $"{source.Identity.SystemId}" == journal.SystemId
+            ? source
+            : throw new CommandException(
+                ExitCode.Refused, $"{primary} has another database than this cluster's");
+    }
+
+    string IToolRunner.Run(Tool tool)
+    {
+        var result = Programs.TryRun(
+            tool.Path ?? installation.PathOf(tool.Name), tool.Arguments, isProgress: ShowProgress,
+            variables: tool.Environment);
+        return Programs.Checked(tool.Name, result)
+            + (tool.AnswersWithWarnings ? $"\n{result.Errors}" : "");
     }
 
     private bool ShowProgress(string line)

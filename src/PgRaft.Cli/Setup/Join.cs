@@ -65,7 +65,7 @@ internal sealed class Join(SetupOptions options, LocalServer server, Output outp
         var enrollment = Enrollment.Read(server);
         new Secrets(server).Take(enrollment, journal.Member);
         var cluster = Through(journal.Contact!);
-        copy.Run(journal, cluster);
+        copy.Run(journal, cluster, options.CloneCommand);
         var control = new ServerControl(server, installation, launch);
         if (journal.Stage == Stage.Adding)
         {

@@ -43,7 +43,9 @@ internal sealed class Reinit(SetupOptions options, LocalServer server, Output ou
         JsonObject result = [];
         journal.Complete(server, () =>
         {
-            copy.Run(journal, _cluster, directory => KeepOwnFiles(journal.Old, directory));
+            copy.Run(
+                journal, _cluster, options.CloneCommand,
+                directory => KeepOwnFiles(journal.Old, directory));
             Start(journal, installation);
             result = new Admission(_cluster, options.StallLimit, output).AwaitFollowing(id);
         });

@@ -14,7 +14,7 @@ internal sealed class HeldCopies(string checkpointer) : IAsyncDisposable
         return new HeldCopies(checkpointer);
     }
 
-    /// <summary>Waits until a server's postmaster runs pg_basebackup; returns that process.
+    /// <summary>Waits until a server's program runs pg_basebackup; returns that process.
     /// </summary>
     public static Task<int> ProgramOfAsync(TestServer server) => Poll.UntilAsync(
         "pg_basebackup runs", () => Task.FromResult(Find(server)), pid => pid != 0);
@@ -28,6 +28,7 @@ internal sealed class HeldCopies(string checkpointer) : IAsyncDisposable
             string postmaster = File.ReadLines(Path.Combine(server.DataDirectory, "postmaster.pid"))
                 .FirstOrDefault("-1");
             return ServerProcesses.ChildrenOf(int.Parse(postmaster, CultureInfo.InvariantCulture))
+                .SelectMany(ServerProcesses.ChildrenOf)
                 .FirstOrDefault(pid => File.ReadAllText($"/proc/{pid}/comm") == "pg_basebackup\n");
         }
         catch (IOException)

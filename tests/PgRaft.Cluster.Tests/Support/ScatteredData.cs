@@ -46,6 +46,18 @@ internal static class ScatteredData
             ]);
     }
 
+    /// <summary>Stops a standby, and leaves it as after the loss of data_dir together with a
+    /// promotion by hand: it will be copied.</summary>
+    public static async Task MakeStrangeAsync(TestServer standby)
+    {
+        await standby.StopAsync();
+        string path = Path.Combine(standby.DirectoryBeside, "database");
+        string text = await File.ReadAllTextAsync(path);
+        await File.WriteAllTextAsync(
+            path, text.Replace("\"origin\":-9", "\"origin\":-8", StringComparison.Ordinal)
+                .Replace("\"epoch\":1", "\"epoch\":0", StringComparison.Ordinal));
+    }
+
     /// <summary>Also opens all to the group, which counts from the server's next start.</summary>
     public static async Task AddOthersFilesAsync(TestServer server)
     {

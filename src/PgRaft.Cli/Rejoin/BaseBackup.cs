@@ -1,0 +1,94 @@
+// Fills a directory with the primary's data, and checks that it is the primary's: for the
+// postmaster's task, and for join and reinit. It comes from pg_basebackup, or from the
+// administrator's command.
+//
+// A command may deliver an older backup, also from before a failover. That is the primary's if the
+// primary's history goes through it.
+// Threading: one thread. Failure: IOException, or as the runner; the caller removes the directory.
+using System.Globalization;
+using System.Text.RegularExpressions;
+
+namespace PgRaft.Cli.Rejoin;
+
+internal static partial class BaseBackup
+{
+    private static readonly string[] Essentials =
+        ["PG_VERSION", "base", "pg_xact", ControlFile.Name, "backup_label"];
+
+    /// <summary>The result is not flushed.</summary>
+    public static void Take(Source source, string directory, params string[] options)
+    {
+        source.Run(new(
+            "pg_basebackup",
+            [
+                "--no-sync", "--no-password", "--checkpoint=fast", $"--pgdata={directory}",
+                $"--dbname={source.ConnInfo}", .. options,
+            ]));
+        source.RequireOwn(directory);
+    }
+
+    /// <summary>The result is not flushed. Returns whether it has the WAL with which its recovery
+    /// begins.</summary>
+    public static bool Restore(Source source, string directory, CloneCommand command)
+    {
+        Disk.MakeDirectory(directory, 0b111_000_000);
+        source.Run(command.ToolFor(directory, source.ConnInfo));
+        if (Disk.IsLink(directory) || Disk.IsLink($"{directory}/{Wal.Directory}")
+            || Layout.FindUnknownLink(directory) is not null)
+        {
+            throw new IOException("the clone command has left links in place of directories");
+        }
+
+        // Without a label, files that were copied from a running server would pass for whole.
+        if (Essentials.FirstOrDefault(name => !Disk.Exists($"{directory}/{name}")) is { } missing)
+        {
+            throw new IOException($"the clone command has left no base backup: it lacks {missing}");
+        }
+
+        var label = LabelFields().Match(Disk.ReadText($"{directory}/backup_label")!);
+        var control = source.ReadControl(directory);
+        if (!label.Success || control is null)
+        {
+            throw new IOException(
+                "the clone command has left a damaged backup_label or pg_control");
+        }
+
+        uint timeline = Math.Max(
+            control.Timeline, uint.Parse(label.Groups[3].Value, CultureInfo.InvariantCulture));
+        ulong lsn = Math.Max(control.Lsn, Wal.ParseLsn(label.Groups[2].Value)!.Value);
+        var found = Identity.Of(control.SystemId, timeline, Wal.ReadHistory(directory, timeline));
+        return FindDifference(found, lsn, source.Identity, source.History) is { } difference
+            ? throw new OtherDataException(directory, difference)
+            : Disk.Exists($"{directory}/{Wal.Directory}/{label.Groups[1].Value}");
+    }
+
+    /// <summary>As a clause; null = the primary's history goes through the backup.</summary>
+    /// <param name="backup">Its fork is 0 if it has no history file.</param>
+    /// <param name="lsn">How far it is known to go.</param>
+    /// <param name="primary">As it is now.</param>
+    /// <param name="history">The primary's earlier timelines.</param>
+    public static string? FindDifference(
+        Identity backup, ulong lsn, Identity primary, Fork[] history)
+    {
+        Fork[] line = [.. history, new(primary.Timeline, ulong.MaxValue)];
+        int index = Array.FindIndex(line, fork => fork.Ended == backup.Timeline);
+        if (index < 0)
+        {
+            return backup.DifferenceFrom(primary);
+        }
+
+        var expected = Identity.Of(primary.SystemId, backup.Timeline, line[..index]);
+        return (backup.ForkLsn == 0 ? backup with { ForkLsn = expected.ForkLsn } : backup)
+                .DifferenceFrom(expected)
+            ?? (lsn >= expected.ForkLsn && lsn < line[index].Lsn
+                ? null
+                : $"the primary's history does not have {Wal.Format(lsn)} on timeline "
+                    + $"{backup.Timeline}");
+    }
+
+    [GeneratedRegex(
+        @"(?s)^START WAL LOCATION: \S+ \(file ([0-9A-F]{24})\)\n"
+        + @"CHECKPOINT LOCATION: ([0-9A-F]{1,8}/[0-9A-F]{1,8})\n"
+        + @".*\nSTART TIMELINE: ([0-9]{1,9})\n")]
+    private static partial Regex LabelFields();
+}

@@ -1,0 +1,144 @@
+// Puts other data into the data directory, which stays where it is.
+//
+// The directory may be a mount point, and holds what is this server's own: settings, keys, logs,
+// data_dir. So the new data lies in a directory within, and its entries change places with those
+// of PostgreSQL's data, which end in another. An entry that both have is exchanged in one step,
+// because a start must find a data directory at every moment, or the server stays down. After a
+// crash one has to know which entries have changed places, so the inodes of the new ones are listed
+// before the first does.
+//
+// Before pg_rewind the data changes places with a stub: as much as a postmaster needs to read its
+// settings and load pgraft. A server without pgraft refuses to start on it.
+// Threading: one thread. Failure: as Disk, to be tried again; what was exchanged stays so. A file
+// system that cannot exchange, such as NFS, leaves a moment without the entry.
+using System.Globalization;
+
+namespace PgRaft.Cli.Rejoin;
+
+internal sealed class Exchange(Places places)
+{
+    /// <summary>What is to be put in place.</summary>
+    public const string Copy = "pgraft.copy";
+
+    /// <summary>What was there.</summary>
+    public const string Old = "pgraft.old";
+
+    /// <summary>What is left of the old data after a rewind that failed.</summary>
+    public const string Aside = "pgraft.aside";
+
+    private const string List = "pgraft.exchange";
+
+    // Often a link or a disk in memory, and nothing in it outlives a start.
+    private const string TemporaryStatistics = "pg_stat_tmp";
+
+    /// <summary>Whether the data directory has a stub only.</summary>
+    public static bool IsStub => !Disk.Exists("pg_xact");
+
+    /// <summary>Whether an entry of the data directory is PostgreSQL's data. All others stay.
+    /// </summary>
+    public static bool IsData(string name) => name is "PG_VERSION" or "backup_label"
+        or "backup_manifest" or "base" or "global" or "pg_commit_ts" or "pg_dynshmem"
+        or "pg_logical" or "pg_multixact" or "pg_notify" or "pg_replslot" or "pg_serial"
+        or "pg_snapshots" or "pg_stat" or "pg_subtrans" or "pg_tblspc" or "pg_twophase" or "pg_wal"
+        or "pg_xact" or "tablespace_map";
+
+    /// <summary>Puts the copy in place, or goes on with that; what was there is in
+    /// <see cref="Old"/> then.</summary>
+    public static void Run()
+    {
+        if (Disk.ReadText(List) is not { } list)
+        {
+            return;
+        }
+
+        Disk.MakeDirectory(Old);
+        string[][] lines =
+            [.. list.Split('\n').Select(l => l.Split(' ', 2)).Where(l => l is [_, _])];
+        foreach (string[] line in lines)
+        {
+            PutInPlace(line[1], inode: line[0]);
+        }
+
+        foreach (string name in Disk.List(".").Where(IsData).Except(lines.Select(line => line[1])))
+        {
+            Disk.Rename(name, $"{Old}/{name}");
+        }
+
+        Disk.MakeDirectory(TemporaryStatistics);
+        Disk.SyncFileSystem(".");
+    }
+
+    /// <summary>When the new data is complete. After a power failure it must still be.</summary>
+    public void Seal()
+    {
+        places.Of(Copy).ForEach(place => Disk.SyncFileSystem(place.Path));
+        Disk.SyncFileSystem(Copy);
+        Disk.WriteText(List, string.Concat(Disk.List(Copy).Where(IsData)
+            .Select(name => $"{InodeOf($"{Copy}/{name}")} {name}\n")));
+    }
+
+    /// <summary>With the links of which a later copy reads where its parts go.</summary>
+    public void CreateStub()
+    {
+        Disk.Remove(Copy);
+        Disk.Remove(Old);
+        Disk.MakeDirectory(Copy);
+        Disk.MakeDirectory($"{Copy}/global");
+        Disk.MakeDirectory($"{Copy}/pg_tblspc");
+        foreach (string name in (string[])["PG_VERSION", ControlFile.Name])
+        {
+            Disk.Write($"{Copy}/{name}", Disk.Read(name), Disk.FileMode);
+        }
+
+        places.Of(".").ForEach(place => Disk.SetLink($"{Copy}/{place.Link}", place.Target));
+        Seal();
+    }
+
+    /// <summary>Removes all but the data that is in place. The links go last, because they show
+    /// where the rest is.</summary>
+    public void RemoveLeftovers()
+    {
+        Disk.RemoveDurably(List);
+        places.EmptyUnused(places.Of(Old));
+        Disk.Remove(Old);
+        Disk.Remove(Copy);
+        Disk.Remove(Aside);
+    }
+
+    /// <summary>Removes a copy of which nothing is in place. A command may have left links to
+    /// anywhere in it.</summary>
+    public void Abandon()
+    {
+        Disk.Remove(List);
+        places.EmptyUnused(places.Of(Copy).Where(Places.IsOfCopy));
+        Disk.Remove(Copy);
+    }
+
+    private static string? InodeOf(string path) =>
+        Disk.Find(path)?.Inode.ToString(CultureInfo.InvariantCulture);
+
+    private static void PutInPlace(string name, string inode)
+    {
+        var (copied, old) = ($"{Copy}/{name}", $"{Old}/{name}");
+        if (InodeOf(name) is not { } present)
+        {
+            Disk.Rename(copied, name);
+            return;
+        }
+
+        // Release 1.1 listed more than the data.
+        if (!Disk.Exists(copied) || !IsData(name))
+        {
+            return;
+        }
+
+        if (present == inode || Disk.TryExchange(copied, name))
+        {
+            Disk.Rename(copied, old);
+            return;
+        }
+
+        Disk.Rename(name, old);
+        Disk.Rename(copied, name);
+    }
+}

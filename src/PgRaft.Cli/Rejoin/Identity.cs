@@ -1,0 +1,76 @@
+// Whether data is the cluster's, by its system identifier and timeline.
+//
+// pg_basebackup copies whatever answers at an address. So the source is compared with what the
+// member has written down before it asked for the rewind or copy, and the result with the source,
+// before any of the old data is given up.
+// Threading: immutable. Failure: what cannot be read is not known, and matches nothing.
+using System.Text.Json;
+
+namespace PgRaft.Cli.Rejoin;
+
+/// <summary>Which database, and which branch of its history.</summary>
+/// <param name="SystemId">PostgreSQL's system identifier.</param>
+/// <param name="Timeline">0 = not known.</param>
+/// <param name="ForkLsn">Where that begins; 0 for the first.</param>
+internal sealed record Identity(ulong SystemId, uint Timeline, ulong ForkLsn)
+{
+    public static readonly Identity Unknown = new(0, 0, 0);
+
+    /// <summary>Of which it is the primary; 0 = of none.</summary>
+    public ulong Epoch { get; init; }
+
+    /// <summary>From the text of a member's record.</summary>
+    public static Identity OfRecord(string? text)
+    {
+        static ulong Number(JsonElement parent, string name) =>
+            parent.TryGetProperty(name, out var field)
+                ? field.TryGetUInt64(out ulong number) ? number : (ulong)field.GetInt64()
+                : 0;
+
+        try
+        {
+            using var document = JsonDocument.Parse(text ?? "{}");
+            var record = document.RootElement;
+            var identity =
+                new Identity(Number(record, "system_id"), 0, 0) { Epoch = Number(record, "epoch") };
+            return record.TryGetProperty("line", out var line)
+                && line.EnumerateArray().ToArray() is [.., var newest]
+                ? identity with
+                {
+                    Timeline = (uint)Number(newest, "number"),
+                    ForkLsn = Number(newest, "start_lsn"),
+                }
+                : identity;
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException
+            or FormatException or ArgumentException)
+        {
+            return Unknown;
+        }
+    }
+
+    public static Identity OfData(ControlFile? control, string directory) =>
+        control is null ? Unknown : Of(
+            control.SystemId, control.Timeline, Wal.ReadHistory(directory, control.Timeline));
+
+    public static Identity Of(ulong systemId, uint timeline, Fork[] history) =>
+        new(systemId, timeline, history is [.., var last] ? last.Lsn : 0);
+
+    /// <summary>As a clause; null = it does not differ. Servers that were promoted apart use the
+    /// same number for their timelines, but hardly the same position.</summary>
+    public string? DifferenceFrom(Identity expected) =>
+        SystemId != expected.SystemId
+            ? $"its system identifier is {SystemId}, not {expected.SystemId}"
+        : (Timeline, ForkLsn) != (expected.Timeline, expected.ForkLsn)
+            ? $"it is on timeline {Timeline} from {Wal.Format(ForkLsn)}, "
+                + $"not on timeline {expected.Timeline} from {Wal.Format(expected.ForkLsn)}"
+        : null;
+}
+
+/// <param name="directory">Has the data.</param>
+/// <param name="difference">As a clause.</param>
+internal sealed class OtherDataException(string directory, string difference)
+    : IOException($"the new data in \"{directory}\" is not the primary's: {difference}")
+{
+    public string Cause => $"the new data is not the primary's: {difference}";
+}

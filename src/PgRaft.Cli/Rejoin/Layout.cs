@@ -1,0 +1,71 @@
+// Finds links and mounts with which a server's data cannot be replaced.
+//
+// The old data is renamed and later removed. A mount point cannot be renamed, and whatever lies
+// within the data goes with it. Both must be known before anything moves.
+// Threading: one thread. Failure: what cannot be looked at is an obstacle too.
+using System.Text;
+using System.Text.RegularExpressions;
+
+namespace PgRaft.Cli.Rejoin;
+
+internal sealed partial class Layout(TaskSettings settings, Places places)
+{
+    private const string Mounts = "/proc/self/mounts";
+    private const string Cannot = "so the data cannot be replaced";
+
+    /// <summary>PostgreSQL's programs copy and rewind no other link than pg_wal.</summary>
+    public static string? FindUnknownLink(string directory) => Disk.List(directory).Find(
+        name => Exchange.IsData(name) && name != Wal.Directory
+            && Disk.IsLink($"{directory}/{name}"));
+
+    /// <summary>With what to do; null = there is none.</summary>
+    public string? FindObstacle()
+    {
+        try
+        {
+            return FindObstacle(Disk.RealPath("."), places.Of("."));
+        }
+        catch (IOException e)
+        {
+            return $"the data directory cannot be read: {e.Message}";
+        }
+    }
+
+    private string? FindObstacle(string data, List<Place> own)
+    {
+        bool IsReplaced(string path) => Exchange.IsData(EntryOf(data, path))
+            || own.Any(place => places.IsOwnEntry(place, EntryOf(Disk.RealPath(place.Path), path)));
+
+        return MountPoints().FirstOrDefault(IsReplaced) is { } mount
+                ? $"{(EntryOf(data, mount) == "" ? mount : mount[(data.Length + 1)..])} in the "
+                    + $"data directory is a mount point, {Cannot}; make it a link to a directory "
+                    + "on that disk"
+            : FindUnknownLink(".") is { } link
+                ? $"{link} in the data directory is a link, {Cannot}; only pg_wal and tablespaces "
+                    + "may lie elsewhere"
+            : IsReplaced(Disk.RealPath(settings.MemberDirectory))
+                ? $"pgraft.data_dir lies in one of PostgreSQL's own directories, {Cannot}; move it"
+            : own.Find(place => IsReplaced(Disk.RealPath(place.Path))) is { } inside
+                ? $"{inside.Link} leads into one of PostgreSQL's own directories, {Cannot}; "
+                    + $"move {inside.Path}"
+            : null;
+    }
+
+    // The entry of a directory that a path is or lies in, both without links; empty = none.
+    private static string EntryOf(string directory, string path)
+    {
+        string start = $"{directory.TrimEnd('/')}/";
+        return path.StartsWith(start, StringComparison.Ordinal)
+            ? path[start.Length..].Split('/')[0]
+            : "";
+    }
+
+    // A bind mount has the device of what is around it, so the kernel's list is read.
+    private static IEnumerable<string> MountPoints() => (Disk.ReadText(Mounts) ?? "").Split('\n')
+        .Select(line => line.Split(' ')).Where(fields => fields.Length > 1)
+        .Select(fields => Escape().Replace(
+            fields[1], code => Encoding.ASCII.GetString([Convert.ToByte(code.Value[1..], 8)])));
+
+    [GeneratedRegex(@"\\[01][0-7][0-7]")]
+    private static partial Regex Escape();
+}

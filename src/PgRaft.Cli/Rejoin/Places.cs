@@ -1,0 +1,144 @@
+// The directories that pg_wal and the links of tablespaces lead to.
+//
+// The administrator chose them, and may keep anything else in them: dumps, lost+found, the
+// tablespace of another major version. Only the entries that PostgreSQL makes there are this
+// server's, and only those are ever moved or removed.
+//
+// A copy goes into a directory "pgraft.NODE.N" there, beside the old data. pg_rewind would remove
+// whatever the primary does not have, so while it runs this server's entries are in a directory of
+// their own, to which the link then leads.
+// Threading: one thread. Failure: as Disk.
+using System.Text.RegularExpressions;
+
+namespace PgRaft.Cli.Rejoin;
+
+/// <param name="Link">"pg_wal" or "pg_tblspc/OID"; empty for a new one.</param>
+/// <param name="Target">As the link has it.</param>
+/// <param name="Path">Absolute.</param>
+/// <param name="IsWal">Otherwise it has a tablespace.</param>
+internal sealed record Place(string Link, string Target, string Path, bool IsWal);
+
+internal sealed partial class Places(TaskSettings settings)
+{
+    private const int MostCopies = 100;
+
+    public static bool IsOfCopy(Place place) => CopyName().IsMatch(place.Path);
+
+    public bool IsOwnEntry(Place place, string name) =>
+        place.IsWal ? Wal.IsEntry(name) : name == settings.TablespaceEntry;
+
+    /// <summary>Those of the data in a directory.</summary>
+    public List<Place> Of(string directory) =>
+    [
+        .. Disk.List($"{directory}/pg_tblspc").Where(oid => oid.All(char.IsAsciiDigit))
+            .Select(oid => $"pg_tblspc/{oid}").Append(Wal.Directory)
+            .Where(link => Disk.IsLink($"{directory}/{link}"))
+            .Select(link => Resolve(link, Disk.ReadLink($"{directory}/{link}"))),
+    ];
+
+    /// <summary>A copy's directory goes too, unless somebody has put something in it.</summary>
+    public void Empty(Place place)
+    {
+        foreach (string name in OwnEntries(place, place.Path))
+        {
+            Disk.Remove($"{place.Path}/{name}");
+        }
+
+        Disk.Remove(IsolationOf(place));
+        if (IsOfCopy(place))
+        {
+            Disk.RemoveIfEmpty(place.Path);
+        }
+    }
+
+    /// <summary>Of data that is no longer needed; but not where the data directory has a link to
+    /// the same place.</summary>
+    public void EmptyUnused(IEnumerable<Place> places)
+    {
+        var inUse = Of(".");
+        foreach (var place in places.Where(place => !inUse.Any(
+            other => other.IsWal == place.IsWal && Disk.IsSameFile(other.Path, place.Path))))
+        {
+            Empty(place);
+        }
+    }
+
+    /// <summary>An empty place for a copy. What a copy that was cut short has left is removed.
+    /// </summary>
+    /// <param name="beside">A place of this server or of the primary.</param>
+    /// <param name="isWal">Otherwise it is for a tablespace.</param>
+    /// <param name="taken">It is none of these, and is added to them.</param>
+    public string ChooseNew(string beside, bool isWal, List<Place> taken)
+    {
+        string start = $"{CopyName().Replace(beside, "")}/pgraft.{settings.NodeId}.";
+        foreach (int number in Enumerable.Range(1, MostCopies))
+        {
+            var place = new Place("", "", $"{start}{number}", isWal);
+            if (taken.Any(other => Disk.IsSameFile(other.Path, place.Path)))
+            {
+                continue;
+            }
+
+            Empty(place);
+            if (!Disk.Exists(place.Path))
+            {
+                taken.Add(place);
+                return place.Path;
+            }
+        }
+
+        throw new IOException($"could not create directory \"{start}{MostCopies}\": File exists");
+    }
+
+    /// <summary>Before pg_rewind, for the data that was set aside in a directory.</summary>
+    public void Isolate(string directory, Place place)
+    {
+        string isolation = IsolationOf(place);
+        Disk.Remove(isolation);
+        Disk.MakeDirectory(isolation);
+        Move(place, place.Path, isolation);
+        Disk.SetLink($"{directory}/{place.Link}", isolation);
+    }
+
+    /// <summary>After it. It has removed the links of tablespaces that were dropped, and has
+    /// brought along what else the primary has in these places.</summary>
+    public void Restore(string directory, Place place)
+    {
+        string link = $"{directory}/{place.Link}";
+        Move(place, IsolationOf(place), place.Path);
+        if (Disk.IsLink(link))
+        {
+            Disk.SetLink(link, place.Target);
+        }
+
+        Disk.Remove(IsolationOf(place));
+    }
+
+    // A relative link means what it would in the data directory, wherever it is at present.
+    private Place Resolve(string link, string target)
+    {
+        bool isWal = link == Wal.Directory;
+        string path = target.StartsWith('/')
+            ? target
+            : Disk.RealPath($"{settings.Data}/{(isWal ? "" : "pg_tblspc/")}{target}");
+        return new(link, target, $"/{path[1..].TrimEnd('/')}", isWal);
+    }
+
+    // WAL and a tablespace may share a place.
+    private string IsolationOf(Place place) =>
+        $"{place.Path}/pgraft.{settings.NodeId}.rewind{(place.IsWal ? "_wal" : "")}";
+
+    private IEnumerable<string> OwnEntries(Place place, string directory) =>
+        Disk.List(directory).Where(name => IsOwnEntry(place, name));
+
+    private void Move(Place place, string from, string to)
+    {
+        foreach (string name in OwnEntries(place, from))
+        {
+            Disk.Rename($"{from}/{name}", $"{to}/{name}");
+        }
+    }
+
+    [GeneratedRegex(@"/pgraft\.[0-9]+\.[0-9]+\z")]
+    private static partial Regex CopyName();
+}

@@ -1,0 +1,195 @@
+// Makes a server whose WAL has diverged a standby again, in stages. The task is a file in data_dir,
+// which outlives whatever happens on the way: any later start goes on from the stage that it names.
+// Threading: one thread, below a postmaster without other children, which holds rejoin.lock.
+// Failure: while the old data is in place the task is given up, so that the member votes again and
+// can show the reason. After that it is tried until it succeeds or somebody stops the server.
+namespace PgRaft.Cli.Rejoin;
+
+/// <summary>The file has these names, in lower case.</summary>
+internal enum TaskStage
+{
+    /// <summary>See whether pg_rewind can help.</summary>
+    Rewind,
+
+    /// <summary>Set the data aside, and rewind it there.</summary>
+    Aside,
+
+    Clone,
+
+    /// <summary>Put the rewound data or the copy in place.</summary>
+    Place,
+
+    Done,
+}
+
+internal sealed class RejoinTask
+{
+    private const int MostTries = 5;
+    private const int LongestPauseSeconds = 60;
+
+    // So that a note has room for it, and for advice.
+    private const int ErrorLength = 319;
+
+    private readonly TaskSettings _settings;
+    private readonly TaskRunner _runner;
+    private readonly Places _places;
+    private readonly Exchange _exchange;
+    private readonly Rewind _rewind;
+    private readonly string _source;
+    private TaskStage _stage;
+    private int _failedCopies;
+
+    // Why the last try has failed, if the next will too.
+    private string? _refusal;
+
+    public RejoinTask(TaskSettings settings)
+    {
+        (_settings, _runner, _places) = (settings, new(settings.BinDirectory), new(settings));
+        (_exchange, _rewind) = (new(_places), new(settings, _runner, _places));
+        string[] fields = RawText.Decode(Disk.Read(PathOf("rejoin"))).TrimEnd('\n').Split(' ', 2);
+        (_stage, _source) = (Enum.Parse<TaskStage>(fields[0], ignoreCase: true), fields[1]);
+    }
+
+    // Whether the old data is in place, and this server can start as it is.
+    private bool IsUnchanged =>
+        _stage == TaskStage.Rewind || (_stage == TaskStage.Clone && !Exchange.IsStub);
+
+    /// <summary>Returns when the task is done and its file gone, or when the postmaster is to give
+    /// it up: then with the reason, unless it is only that no primary was there.</summary>
+    public string? Run()
+    {
+        for (int failures = 0; ;)
+        {
+            TaskRunner.ThrowIfStopped();
+            ServerLog.Write($"making this server a standby ({NameOf(_stage)})");
+            var next = _stage;
+            if (Try(() => next = CarryOutStage()) && next != _stage && Try(() => Enter(next)))
+            {
+                if (next == TaskStage.Done)
+                {
+                    ServerLog.Write("this server can follow the primary now");
+                    return null;
+                }
+
+                continue;
+            }
+
+            if (_refusal is not null)
+            {
+                ServerLog.Write($"this server's data was not replaced: {_refusal}");
+            }
+
+            if ((++failures >= MostTries || _refusal is not null) && IsUnchanged)
+            {
+                _ = Try(_exchange.Abandon);
+                return _refusal;
+            }
+
+            // Each copy is a load on the primary, and a question is not.
+            TaskRunner.Pause(
+                Math.Min(1 << Math.Clamp(_failedCopies - 1, 0, 16), LongestPauseSeconds));
+        }
+    }
+
+    private static bool Try(Action step) => ServerLog.Try(step);
+
+    private static string NameOf(TaskStage stage) => stage.ToString().ToLowerInvariant();
+
+    private string PathOf(string name) => $"{_settings.MemberDirectory}/{name}";
+
+    private void Enter(TaskStage stage)
+    {
+        if (stage == TaskStage.Done)
+        {
+            Disk.Remove(PathOf("rejoin.failed"));
+            Disk.RemoveDurably(PathOf("rejoin"));
+        }
+        else
+        {
+            Disk.WriteText(PathOf("rejoin"), $"{NameOf(stage)} {_source}\n");
+        }
+
+        _stage = stage;
+    }
+
+    // Returns the next stage; the same if this one has failed.
+    private TaskStage CarryOutStage()
+    {
+        _refusal = IsUnchanged ? new Layout(_settings, _places).FindObstacle() : null;
+        if (_refusal is not null)
+        {
+            return _stage;
+        }
+
+        if (_stage == TaskStage.Place)
+        {
+            PutInPlace();
+            return TaskStage.Done;
+        }
+
+        var finder = new SourceFinder(_settings, _runner);
+        if (finder.Find(_source, mayBeLater: !IsUnchanged, out _refusal) is not { } source)
+        {
+            // Unless the data was being set aside before a crash, it is still in place.
+            return _stage == TaskStage.Aside && !Disk.Exists(Exchange.Old)
+                ? TaskStage.Rewind
+                : _stage;
+        }
+
+        return _stage switch
+        {
+            TaskStage.Rewind => _rewind.Prepare(source),
+            TaskStage.Aside => SetAsideAndRewind(source),
+            _ => CloneOrCount(source),
+        };
+    }
+
+    // A rewind that is cut short cannot be repeated, so the file says "clone" before it begins.
+    private TaskStage SetAsideAndRewind(Source source)
+    {
+        Exchange.Run();
+        Enter(TaskStage.Clone);
+        _rewind.Run(source);
+        return TaskStage.Place;
+    }
+
+    private TaskStage CloneOrCount(Source source)
+    {
+        try
+        {
+            new Clone(_settings, _places).Run(source);
+            return TaskStage.Place;
+        }
+        catch (IOException e)
+        {
+            if (++_failedCopies > 1)
+            {
+                string cause =
+                    (e as ToolException)?.Cause ?? (e as OtherDataException)?.Cause ?? e.Message;
+                _refusal = "the primary's data could not be copied: "
+                    + cause[..Math.Min(cause.Length, ErrorLength)]
+                    + (Disk.Exists(Exchange.Aside)
+                        ? $"; if there is no room, remove {Exchange.Aside} in the data directory"
+                        : "");
+            }
+
+            throw;
+        }
+    }
+
+    // The data has the primary's timelines now, and the member remembers that.
+    private void PutInPlace()
+    {
+        Disk.CreateEmpty("standby.signal");
+        Disk.RemoveDurably(PathOf("wal_mark"));
+        Exchange.Run();
+        _exchange.RemoveLeftovers();
+
+        // Release 1.1 listed the old data's places there.
+        Disk.Remove(PathOf("rejoin.used"));
+        if (Disk.Exists(_settings.NextRecord))
+        {
+            Disk.RenameDurably(_settings.NextRecord, _settings.Record);
+        }
+    }
+}

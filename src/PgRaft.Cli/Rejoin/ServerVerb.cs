@@ -1,0 +1,42 @@
+// What the shim runs, and no person: "pgraft for-server 1 check" asks whether the data could be
+// replaced, and "pgraft for-server 1 rejoin" carries out the task. Both print a refusal, if any.
+//
+// The number is that of this interface. A server that runs keeps its library when a package is
+// upgraded, so a later release must still answer "1 check".
+// Threading: one thread. Failure: a status other than 0; the postmaster runs it again.
+namespace PgRaft.Cli.Rejoin;
+
+internal static class ServerVerb
+{
+    public const string Name = "for-server";
+
+    private const int StandardOutput = 1;
+
+    public static ExitCode Run()
+    {
+        try
+        {
+            string[] words = RawText.Words(RawText.Decode(Disk.Read("/proc/self/cmdline")));
+            var settings = new TaskSettings(words);
+            string? refusal = words switch
+            {
+                [_, _, "1", "check", ..] => new Layout(settings, new(settings)).FindObstacle(),
+                [_, _, "1", "rejoin", ..] => new RejoinTask(settings).Run(),
+                _ => throw new IOException(
+                    "this program is of another release than the server's library"),
+            };
+            Disk.WriteAll(
+                StandardOutput, RawText.Encode(ServerLog.OneLine(refusal ?? "")), "output");
+            return ExitCode.Done;
+        }
+        catch (OperationCanceledException)
+        {
+            return ExitCode.Unfinished;
+        }
+        catch (Exception e)
+        {
+            ServerLog.Write(e is IOException ? e.Message : $"internal error: {e}");
+            return ExitCode.Failed;
+        }
+    }
+}

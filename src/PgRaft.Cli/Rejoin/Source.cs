@@ -1,0 +1,72 @@
+// The one server that a rewind or a copy comes from. It is asked by psql: that connects as
+// pg_rewind and pg_basebackup do, and a request to stop can end it.
+// Threading: one thread. Failure: as the runner.
+using System.Globalization;
+
+namespace PgRaft.Cli.Rejoin;
+
+internal sealed class Source(IToolRunner runner, ConnectionString login, string connInfo)
+{
+    /// <summary>Without secrets.</summary>
+    public string ConnInfo => connInfo;
+
+    public Identity Identity { get; private set; } = Identity.Unknown;
+
+    /// <summary>The timelines before its own.</summary>
+    public Fork[] History { get; private set; } = [];
+
+    /// <summary>Runs a program that has <see cref="ConnInfo"/> among its arguments.</summary>
+    public string Run(Tool tool) => runner.Run(login.WithSecrets(tool));
+
+    /// <summary>The fields of all rows.</summary>
+    public string[] Query(string query) => Ask("dbname=postgres", query);
+
+    public ControlFile? ReadControl(string directory) => ControlFile.Read(runner, directory);
+
+    public void Identify()
+    {
+        const string AsStandby = "replication=true";
+        string[] fields = Ask(AsStandby, "IDENTIFY_SYSTEM");
+        uint timeline = (uint)NumberIn(fields, 1);
+        History = timeline <= 1
+            ? []
+            : Wal.ParseHistory(Ask(AsStandby, $"TIMELINE_HISTORY {timeline}").LastOrDefault());
+        Identity = Identity.Of(NumberIn(fields, 0), timeline, History);
+    }
+
+    /// <summary>A copy of the primary has the role of another node, and so no epoch.</summary>
+    public void AskEpoch()
+    {
+        string[] fields = Query(
+            "SELECT setting FROM pg_catalog.pg_settings "
+            + "WHERE name IN ('pgraft.node_id', 'pgraft.role') ORDER BY name");
+        if (fields is [_, var text] && text.Split(':') is [_, _, ..] role
+            && NumberIn(role, 1) == NumberIn(fields, 0))
+        {
+            Identity = Identity with { Epoch = NumberIn(role, 0) };
+        }
+    }
+
+    /// <summary>That a copy or rewound data is of the server that was checked: each program makes
+    /// a connection of its own.</summary>
+    public void RequireOwn(string directory)
+    {
+        if (Identity.OfData(ReadControl(directory), directory).DifferenceFrom(Identity) is { } how)
+        {
+            throw new OtherDataException(directory, how);
+        }
+    }
+
+    private static ulong NumberIn(string[] fields, int index) => ulong.TryParse(
+        fields.ElementAtOrDefault(index), CultureInfo.InvariantCulture, out ulong number)
+        ? number
+        : 0;
+
+    private string[] Ask(string kind, string command) => RawText.Words(Run(new(
+        "psql", "--no-psqlrc", "--no-password", "--no-align", "--tuples-only",
+        "--set=ON_ERROR_STOP=1", "--field-separator-zero", "--record-separator-zero",
+        $"--dbname={connInfo} {kind}", $"--command={command}")
+    {
+        HasAnswer = true,
+    }));
+}

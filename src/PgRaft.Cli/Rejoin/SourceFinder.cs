@@ -1,0 +1,65 @@
+// Finds the cluster's primary, as the member's record describes it. The task names all members,
+// because the primary may change meanwhile, and each is asked who it is.
+// Threading: one thread. Failure: a server that does not answer is logged and passed over.
+namespace PgRaft.Cli.Rejoin;
+
+internal sealed class SourceFinder(TaskSettings settings, IToolRunner runner)
+{
+    /// <param name="connInfo">Of the task.</param>
+    /// <param name="mayBeLater">Also the primary of a later epoch will do, on whichever timeline:
+    /// a server without data has no member to ask.</param>
+    /// <param name="refusal">Without a result: tells of another server that answered, if any.
+    /// </param>
+    public Source? Find(string connInfo, bool mayBeLater, out string? refusal)
+    {
+        ConnectionString login;
+        try
+        {
+            (login, refusal) = (new(connInfo), null);
+        }
+        catch (FormatException e)
+        {
+            refusal = e.Message;
+            return null;
+        }
+
+        var expected = Identity.OfRecord(
+            Disk.ReadText(settings.NextRecord) ?? Disk.ReadText(settings.Record));
+        foreach (var (host, port) in login.Servers)
+        {
+            var source = new Source(runner, login, login.To(host, port, settings.Major));
+            if (!ServerLog.Try(() => Ask(source, expected)))
+            {
+                continue;
+            }
+
+            bool isLater = source.Identity.Epoch > expected.Epoch;
+            if ((isLater && mayBeLater) || Compare(source.Identity, expected) is not { } how)
+            {
+                refusal = null;
+                return source;
+            }
+
+            refusal = isLater ? "the primary has changed meanwhile" : refusal
+                ?? $"the server at {host} port {port} is not this cluster's primary: {how}; "
+                    + "check pgraft.replication_address of the members";
+        }
+
+        return null;
+    }
+
+    private static void Ask(Source source, Identity expected)
+    {
+        source.Identify();
+        if (source.Identity.SystemId == expected.SystemId)
+        {
+            source.AskEpoch();
+        }
+    }
+
+    // The primary of another epoch may have begun another timeline that looks the same.
+    private static string? Compare(Identity found, Identity expected) =>
+        found.DifferenceFrom(expected) ?? (found.Epoch == 0 || found.Epoch != expected.Epoch
+            ? $"pgraft has not made it the primary of epoch {expected.Epoch}"
+            : null);
+}

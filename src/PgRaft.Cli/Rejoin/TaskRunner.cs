@@ -1,0 +1,225 @@
+// Runs programs for the postmaster's task, and sees its requests to stop.
+//
+// The postmaster has made this process the leader of a group that ends with the postmaster, and
+// has blocked SIGTERM in it. So a request to stop is seen as pending, and only where the work can
+// be left without a loss.
+// Threading: one thread. Failure: ToolException; OperationCanceledException for a stop.
+using System.Globalization;
+using System.Runtime.InteropServices;
+using static PgRaft.Cli.Rejoin.Posix;
+
+namespace PgRaft.Cli.Rejoin;
+
+internal sealed class TaskRunner(string binDirectory) : IToolRunner
+{
+    private const string LockFile = "postmaster.pid";
+    private const int SignalKill = 9;
+    private const int SignalPipe = 13;
+    private const int SignalTerminate = 15;
+    private const short SetDefaultsAndMask = 4 | 8;
+    private const int NoHang = 1;
+    private const int Readable = 1;
+    private const int PollMs = 20;
+    private const int KeptBytes = 65536;
+
+    // More than a sigset_t, a posix_spawnattr_t or a posix_spawn_file_actions_t has.
+    private const int OpaqueWords = 64;
+
+    private readonly byte[] _lockFile = Disk.Read(LockFile);
+
+    private readonly string[] _environment =
+        RawText.Words(RawText.Decode(Disk.Read("/proc/self/environ")));
+
+    private static bool IsStopPending
+    {
+        get
+        {
+            ulong[] pending = new ulong[OpaqueWords];
+            return sigpending(pending) == 0 && (pending[0] & BitOf(SignalTerminate)) != 0;
+        }
+    }
+
+    public static void ThrowIfStopped()
+    {
+        if (IsStopPending)
+        {
+            throw new OperationCanceledException();
+        }
+    }
+
+    public static void Pause(int seconds)
+    {
+        for (int waited = 0; waited < seconds * 1000; waited += PollMs)
+        {
+            ThrowIfStopped();
+            _ = poll([], 0, PollMs);
+        }
+    }
+
+    public string Run(Tool tool)
+    {
+        var files = new List<int>();
+        int Opened(int file)
+        {
+            files.Add(file >= 0 ? file : throw Failure("start", tool.Name));
+            return file;
+        }
+
+        try
+        {
+            int[] pipe = new int[2];
+            int messages = Opened(pipe2(pipe, CloseOnExec) == 0 ? pipe[0] : -1);
+            int errors = Opened(pipe[1]);
+            int output = tool.HasAnswer ? Opened(InMemory("output", isInherited: false)) : errors;
+            if (tool.Service is not null)
+            {
+                int service = Opened(InMemory("service", isInherited: true));
+                Disk.WriteAll(service, RawText.Encode(tool.Service), "service");
+                string variable = $"PGSERVICEFILE=/proc/self/fd/{service}";
+                tool = tool with { Environment = [.. tool.Environment, variable] };
+            }
+
+            int child = Spawn(tool, output, errors);
+            files.Remove(errors);
+            _ = close(errors);
+            string said = Await(tool, child, messages);
+            return tool.HasAnswer && lseek(output, 0, 0) == 0
+                ? RawText.Decode(Disk.ReadRest(output, tool.Name))
+                    + (tool.AnswersWithWarnings ? said : "")
+                : "";
+        }
+        finally
+        {
+            files.ForEach(file => _ = close(file));
+        }
+    }
+
+    private static ulong BitOf(int signal) => 1UL << (signal - 1);
+
+    private static int InMemory(string name, bool isInherited) =>
+        memfd_create(RawText.Terminated($"pgraft {name}"), isInherited ? 0 : 1);
+
+    private static nint[] Allocate(IEnumerable<string> words) =>
+    [
+        .. words.Select(RawText.Terminated).Select(bytes =>
+        {
+            nint word = Marshal.AllocHGlobal(bytes.Length);
+            Marshal.Copy(bytes, 0, word, bytes.Length);
+            return word;
+        }),
+        0,
+    ];
+
+    private int Spawn(Tool tool, int output, int errors)
+    {
+        string path = tool.Path ?? $"{binDirectory}/{tool.Name}";
+        nint[] arguments = Allocate([path, .. tool.Arguments]);
+        nint[] environment =
+            Allocate(tool.Environment.Concat(_environment).DistinctBy(v => v.Split('=')[0]));
+        var (actions, attributes) = (new ulong[OpaqueWords], new ulong[OpaqueWords]);
+
+        // .NET ignores SIGPIPE. The mask of new attributes is empty.
+        ulong[] ignored = new ulong[OpaqueWords];
+        ignored[0] = BitOf(SignalPipe);
+        int child = 0;
+        int error = posix_spawnattr_init(attributes) | posix_spawn_file_actions_init(actions)
+            | posix_spawnattr_setsigdefault(attributes, ignored)
+            | posix_spawnattr_setflags(attributes, SetDefaultsAndMask)
+            | posix_spawn_file_actions_adddup2(actions, output, 1)
+            | posix_spawn_file_actions_adddup2(actions, errors, 2);
+        error = error != 0 ? error : posix_spawn(
+            out child, RawText.Terminated(path), actions, attributes, arguments, environment);
+        _ = posix_spawn_file_actions_destroy(actions);
+        Array.ForEach([.. arguments, .. environment], Marshal.FreeHGlobal);
+        return error == 0 ? child : throw new IOException(
+            $"could not execute \"{path}\": {Marshal.GetPInvokeErrorMessage(error)}");
+    }
+
+    private string Await(Tool tool, int child, int messages)
+    {
+        var said = new List<byte>();
+        int status;
+        int ended;
+        while ((ended = waitpid(child, out status, NoHang)) == 0)
+        {
+            if (!tool.MustFinish && IsStopPending)
+            {
+                _ = kill(child, SignalKill);
+            }
+
+            if (!PassOn(messages, said, PollMs))
+            {
+                _ = poll([], 0, 1);
+            }
+        }
+
+        KeepLockFile();
+        EndWhatIsLeft();
+        while (PassOn(messages, said, 0))
+        {
+            // What it has said last.
+        }
+
+        if (ended != child || status != 0)
+        {
+            ThrowIfStopped();
+            throw FailureOf(tool, status, RawText.Decode([.. said]));
+        }
+
+        return RawText.Decode([.. said]);
+    }
+
+    private static bool PassOn(int messages, List<byte> said, int timeoutMs)
+    {
+        if (poll([messages, Readable], 1, timeoutMs) <= 0)
+        {
+            return false;
+        }
+
+        byte[] part = new byte[4096];
+        int size = (int)read(messages, part, part.Length);
+        if (size > 0)
+        {
+            ServerLog.PassOn(part[..size]);
+            said.AddRange(part.AsSpan(..size));
+            said.RemoveRange(0, Math.Max(0, said.Count - KeptBytes));
+        }
+
+        return size > 0;
+    }
+
+    // Such as the process that pg_basebackup forks: it would write into the next copy.
+    private static void EndWhatIsLeft()
+    {
+        foreach (string name in Disk.List("/proc"))
+        {
+            if (int.TryParse(name, CultureInfo.InvariantCulture, out int other)
+                && other != Environment.ProcessId && getpgid(other) == Environment.ProcessId)
+            {
+                _ = kill(other, SignalKill);
+            }
+        }
+    }
+
+    // A single-user server removes it, and pg_ctl would then start a second server.
+    private void KeepLockFile()
+    {
+        if (!Disk.Exists(LockFile))
+        {
+            _ = ServerLog.Try(() => Disk.Create(LockFile, _lockFile));
+        }
+    }
+
+    // Its first line with an error; all that it has said if that is in another language.
+    private static ToolException FailureOf(Tool tool, int status, string said)
+    {
+        string message = $"{tool.Name} failed: child process " + ((status & 0x7f) == 0
+            ? $"exited with exit code {status >> 8}"
+            : $"was terminated by signal {status & 0x7f}");
+        string mark = tool.Path is null ? $"{tool.Name}: error: " : "error: ";
+        string cause = said.Split('\n').FirstOrDefault(
+            line => line.Contains(mark, StringComparison.OrdinalIgnoreCase)) ?? said.TrimEnd('\n');
+        return new(
+            message, cause == "" ? message : tool.Path is null ? cause : $"{tool.Name}: {cause}");
+    }
+}

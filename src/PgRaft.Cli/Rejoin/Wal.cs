@@ -1,0 +1,59 @@
+// Names and positions of WAL, and the history files of timelines.
+// Threading: no state. Failure: as Disk.
+using System.Globalization;
+using System.Text.RegularExpressions;
+
+namespace PgRaft.Cli.Rejoin;
+
+/// <summary>A line of a history file: where a timeline has ended.</summary>
+internal sealed record Fork(uint Ended, ulong Lsn);
+
+internal static partial class Wal
+{
+    public const string Directory = "pg_wal";
+
+    public static string Format(ulong lsn) => $"{lsn >> 32:X}/{(uint)lsn:X}";
+
+    public static ulong? ParseLsn(string text) =>
+        text.Split('/') is [var high, var low] && Hex(high) is { } h && Hex(low) is { } l
+            ? ((ulong)h << 32) | l
+            : null;
+
+    /// <summary>The oldest first.</summary>
+    public static Fork[] ParseHistory(string? text) =>
+    [
+        .. HistoryLine().Matches(text ?? "").Select(line => new Fork(
+            uint.Parse(line.Groups[1].Value, CultureInfo.InvariantCulture),
+            ParseLsn(line.Groups[2].Value)!.Value)),
+    ];
+
+    public static Fork[] ReadHistory(string data, uint timeline) =>
+        ParseHistory(Disk.ReadText($"{data}/{Directory}/{timeline:X8}.history"));
+
+    public static string SegmentPath(string data, uint timeline, ulong lsn, ulong segmentBytes) =>
+        $"{data}/{Directory}/{timeline:X8}{lsn >> 32:X8}{(uint)lsn / segmentBytes:X8}";
+
+    /// <summary>Of a segment or a history file; null = it is neither.</summary>
+    public static uint? TimelineOf(string name) =>
+        TimelineFile().IsMatch(name) ? Hex(name[..8]) : null;
+
+    /// <summary>Whether PostgreSQL makes such an entry in pg_wal.</summary>
+    public static bool IsEntry(string name) =>
+        TimelineFile().IsMatch(name) || OtherEntry().IsMatch(name);
+
+    private static uint? Hex(string text) => uint.TryParse(
+        text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out uint number)
+        ? number
+        : null;
+
+    [GeneratedRegex(@"(?m)^\s*([0-9]{1,9})\s+([0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8})")]
+    private static partial Regex HistoryLine();
+
+    [GeneratedRegex(@"^([0-9A-F]{24}(\.partial)?|[0-9A-F]{8}\.history)\z")]
+    private static partial Regex TimelineFile();
+
+    [GeneratedRegex(
+        @"^(archive_status|summaries|RECOVERYXLOG|RECOVERYHISTORY|xlogtemp\.[0-9]+"
+        + @"|[0-9A-F]{24}\.[0-9A-F]{8}\.backup)\z")]
+    private static partial Regex OtherEntry();
+}
