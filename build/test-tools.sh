@@ -46,12 +46,16 @@ packages_missing()
     fi
 }
 
-# What watches pgraft in tests, and what it takes over from.
+# What watches pgraft in tests, what it takes over from, and what it restores with.
 servers_missing()
 {
     local tool
     if [ "$chosen" != everyday ] && needs_tools_of cli && [ ! -x "$TOOLS/usr/bin/patroni" ]; then
         printf '%s\n' python3-pysyncobj patroni
+    fi
+    if [ "$chosen" != everyday ] && needs_tools_of cli && [ ! -x /usr/bin/pgbackrest ] &&
+        [ ! -x "$TOOLS/usr/bin/pgbackrest" ]; then
+        printf 'pgbackrest\n'
     fi
     [ "$chosen" != everyday ] && needs_tools_of cluster server || return 0
     for tool in prometheus haproxy pgbouncer; do
