@@ -162,6 +162,26 @@ pgraft_flushed_lsn(void)
 #endif
 }
 
+/* The counters of transactions have this name since 17. */
+#if PG_VERSION_NUM < 170000
+#define TransamVariables ShmemVariableCache
+#endif
+
+/* Whether the client has sent more than was taken from the buffer. */
+#if PG_VERSION_NUM >= 170000
+#define pgraft_has_unread_input() (pq_buffer_remaining_data() > 0)
+#else
+#define pgraft_has_unread_input() pq_buffer_has_data()
+#endif
+
+/* Since 15 an idle session reports the statistics that it has put off. */
+#if PG_VERSION_NUM >= 150000
+#define pgraft_report_idle_statistics() \
+	((void) (IdleStatsUpdateTimeoutPending && (IdleStatsUpdateTimeoutPending = false, pgstat_report_stat(true))))
+#else
+#define pgraft_report_idle_statistics() ((void) 0)
+#endif
+
 /* Before 16, restore_command and archive_command are expanded in a buffer of this size. */
 #if PG_VERSION_NUM >= 160000
 #define PGRAFT_LONGEST_COMMAND PG_INT32_MAX

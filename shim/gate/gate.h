@@ -49,6 +49,7 @@ pgraft_permit_allows(uint64 permit, bool may_be_held)
 
 extern void pgraft_reads_install(void);
 extern void pgraft_look_before_reading(void);
+extern void pgraft_look_as_primary(void);
 
 /* ---- unconfirmed.c: commits that other sessions must not see yet ---- */
 

@@ -149,6 +149,18 @@ pgraft_look_before_reading(void)
 	look();
 }
 
+/*
+ * The same on a primary, for a session that must not read anyway.
+ */
+void
+pgraft_look_as_primary(void)
+{
+	if (!pgraft_may_show_unconfirmed() && has_permit())
+		return;
+	require_confirmed_commits();
+	require_permit();
+}
+
 static void
 executor_start(QueryDesc *query, int flags)
 {

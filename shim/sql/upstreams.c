@@ -24,10 +24,12 @@
 #include <dlfcn.h>
 
 #include "access/twophase.h"
+#include "postmaster/interrupt.h"
 #include "replication/walsender.h"
 #include "slots/slots.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
+#include "utils/memutils.h"
 
 #define UPSTREAM_COLUMNS 2
 
@@ -86,6 +88,7 @@ typedef struct Libpq
 	void		(*clear) (void *result);
 	void	   *connection;
 	bool		is_answered;	/* the server has taken the last connection, and not hung */
+	bool		yields_to_reload;	/* which may name another server */
 } Libpq;
 
 /* The first row of an answer; all NULL if it has none. */
@@ -140,7 +143,7 @@ wait_for(const Libpq *libpq, int event, int64 deadline_ns)
 		int			events;
 
 		CHECK_FOR_INTERRUPTS();
-		if (left_ms <= 0)
+		if (left_ms <= 0 || (libpq->yields_to_reload && ConfigReloadPending))
 			return false;
 		events = WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | event,
 								   libpq->socket(libpq->connection), (long) left_ms,
@@ -378,4 +381,31 @@ pgraft_try_upstreams(int32 *count)
 	(void) pgraft_call_bool(&results);
 	*count += pgraft_find_in_slots(&findings[*count]);
 	return findings;
+}
+
+/*
+ * One value from a session on another server; returns why there is none, or NULL.  The session
+ * is kept until it fails or another server is named.
+ */
+char *
+pgraft_ask_upstream(const char *conninfo, const char *query, char **value)
+{
+	static Libpq libpq = {.yields_to_reload = true};
+	static char *connected_to = NULL;
+	char	   *error = NULL;
+	Row			row = {0};
+
+	if (libpq.clear == NULL && !find_libpq(&libpq))
+		return "libpq is not installed";
+	if (libpq.connection == NULL || strcmp(conninfo, connected_to) != 0)
+	{
+		if (connected_to != NULL)
+			pfree(connected_to);
+		connected_to = MemoryContextStrdup(TopMemoryContext, conninfo);
+		error = connect_to(&libpq, as_client(conninfo));
+	}
+	if (error != NULL || (error = ask(&libpq, query, &row)) != NULL)
+		disconnect(&libpq);
+	*value = row.values[0];
+	return error;
 }
