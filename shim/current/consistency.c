@@ -1,0 +1,261 @@
+/*
+ * consistency.c
+ *	  pgraft.read_consistency: whether a transaction has caught up, and what it may do if not.
+ *
+ * A transaction on a standby catches up before it has a snapshot or a lock (arrival.c), so
+ * it holds up no replay, and needs nothing replaced.  No error can be thrown there.  The
+ * result is kept instead, and every statement that could show data looks at it.  One that
+ * finds none is refused: whatever way into a transaction was overlooked, it is not stale.
+ *
+ * The hooks are installed in a session when it first has the setting; others have none.
+ *
+ * Threading: a client's backend.  Parallel workers have their leader's snapshot.
+ *
+ * On failure: 40001 if the server has not caught up in time, 25001 if it was too late to try.
+ */
+#include "current/current.h"
+
+#include "access/xact.h"
+#include "catalog/objectaccess.h"
+#include "executor/executor.h"
+#include "libpq/auth.h"
+#include "libpq/libpq.h"
+#include "replication/walsender.h"
+#include "storage/proc.h"
+#include "tcop/pquery.h"
+#include "tcop/utility.h"
+#include "utils/inval.h"
+#include "utils/resowner.h"
+#include "utils/snapmgr.h"
+
+#define SETTING "pgraft.read_consistency"
+#define NOT_CURRENT "pgraft: this standby could not catch up with the primary in time"
+#define HOW_TO_GO_ON \
+	"Try the transaction again, or on another server. \"pgraft.request_timeout\" limits the wait."
+
+enum
+{
+	CONSISTENCY_OFF, CONSISTENCY_CURRENT
+};
+
+static int	consistency = CONSISTENCY_OFF;
+
+/* Of the transaction that runs, or is about to. */
+static bool has_tried = false;
+static PgraftWaitResult result;
+static PgraftWait wait;
+
+static ClientAuthentication_hook_type previous_authentication_hook = NULL;
+static ExecutorStart_hook_type next_executor_start = NULL;
+static ProcessUtility_hook_type next_process_utility = NULL;
+static object_access_hook_type previous_access_hook = NULL;
+
+bool
+pgraft_needs_catching_up(void)
+{
+	return consistency == CONSISTENCY_CURRENT && !has_tried && RecoveryInProgress();
+}
+
+void
+pgraft_forget_catching_up(void)
+{
+	has_tried = false;
+}
+
+/*
+ * For a transaction that has no snapshot yet.  Throws no error, and leaves a cancel pending.
+ */
+void
+pgraft_catch_up(void)
+{
+	int			limit_ms = pgraft_request_timeout_ms;
+	PgraftPosition position;
+
+	wait.give_up_ms = pgraft_boot_ms() + (StatementTimeout > 0 ? Min(StatementTimeout, limit_ms) : limit_ms);
+	if (IsTransactionState())
+		InvalidateCatalogSnapshot();
+	HOLD_CANCEL_INTERRUPTS();
+	do
+	{
+		result = pgraft_ask_primary(&wait, &position);
+		if (result == PGRAFT_WAIT_DONE)
+			result = pgraft_await_replay(&wait, &position);
+	} while (result == PGRAFT_WAIT_NEW_EPOCH);
+	RESUME_CANCEL_INTERRUPTS();
+	has_tried = true;
+	if (IsTransactionState())
+		AcceptInvalidationMessages();
+}
+
+/* Whether this transaction may not read because the server is behind, and in what words. */
+bool
+pgraft_describe_failure(const char **message, const char **detail, const char **hint)
+{
+	*message = NOT_CURRENT;
+	*detail = result == PGRAFT_WAIT_FAILED ? wait.reason : "The wait was cancelled.";
+	*hint = HOW_TO_GO_ON;
+	return consistency == CONSISTENCY_CURRENT && has_tried &&
+		(result == PGRAFT_WAIT_FAILED || result == PGRAFT_WAIT_CANCELLED);
+}
+
+/* Returns when a statement may show what its snapshot sees. */
+static void
+require_current(void)
+{
+	if (consistency == CONSISTENCY_OFF || (has_tried && result == PGRAFT_WAIT_DONE))
+		return;
+	if (has_tried ? result == PGRAFT_WAIT_PROMOTED : !TransactionStartedDuringRecovery())
+		pgraft_look_as_primary();
+	else if (!has_tried)
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("pgraft: this transaction has taken a snapshot before it could be made current"),
+				 errhint("Set \"" SETTING "\" before the transaction, or directly after BEGIN.")));
+	else if (result == PGRAFT_WAIT_CANCELLED)
+		ereport(ERROR,
+				(errcode(ERRCODE_QUERY_CANCELED),
+				 errmsg("pgraft: the wait for this standby to catch up was cancelled")));
+	else
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg(NOT_CURRENT), errdetail("%s", wait.reason), errhint(HOW_TO_GO_ON)));
+}
+
+static void
+executor_start(QueryDesc *query, int flags)
+{
+	require_current();
+	next_executor_start(query, flags);
+}
+
+/* The fast-path protocol, and simple expressions of PL/pgSQL, start no executor. */
+static void
+at_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, void *arg)
+{
+	if (access == OAT_FUNCTION_EXECUTE)
+		require_current();
+	if (previous_access_hook)
+		previous_access_hook(access, class_id, object_id, sub_id, arg);
+}
+
+/* The portal of a simple query sends to the client; that of a command in Execute, nowhere. */
+static PgraftSequel
+sequel_of(const PlannedStmt *planned, const char *query, const DestReceiver *destination)
+{
+	const char *rest = query + Max(planned->stmt_location, 0) + planned->stmt_len;
+
+	if (destination->mydest == DestNone)
+		return PGRAFT_SEQUEL_MESSAGE;
+	return planned->stmt_len > 0 && rest[strspn(rest, "; \t\r\n")] != '\0' ?
+		PGRAFT_SEQUEL_STATEMENT : PGRAFT_SEQUEL_NONE;
+}
+
+static void
+refuse_imported_snapshot(const VariableSetStmt *set)
+{
+	if (consistency == CONSISTENCY_CURRENT && set->kind == VAR_SET_MULTI &&
+		strcmp(set->name, "TRANSACTION SNAPSHOT") == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("pgraft: an imported snapshot cannot be made current"),
+				 errhint("Set \"" SETTING "\" to off in this session.")));
+}
+
+static void
+process_utility(PlannedStmt *planned, const char *query, bool is_read_only_tree,
+				ProcessUtilityContext context, ParamListInfo params, QueryEnvironment *environment,
+				DestReceiver *destination, QueryCompletion *completion)
+{
+	const Node *statement = planned->utilityStmt;
+	bool		may_end_transaction = IsA(statement, TransactionStmt) || IsA(statement, DiscardStmt);
+
+	/* These show no data; and a session can still roll back, or do without the setting. */
+	if (IsA(statement, VariableSetStmt))
+		refuse_imported_snapshot((const VariableSetStmt *) statement);
+	else if (!may_end_transaction && !IsA(statement, VariableShowStmt))
+		require_current();
+	if (may_end_transaction && context == PROCESS_UTILITY_TOPLEVEL)
+		pgraft_expect(sequel_of(planned, query, destination));
+	next_process_utility(planned, query, is_read_only_tree, context, params, environment, destination,
+						 completion);
+}
+
+/* While it reads a message, PostgreSQL may run a transaction of its own, for its caches. */
+static void
+at_transaction_event(XactEvent event, void *arg)
+{
+	if ((event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT) && !pq_is_reading_msg())
+		has_tried = false;
+}
+
+/* A procedure that commits or rolls back begins its next transaction at once. */
+static void
+at_release(ResourceReleasePhase phase, bool is_commit, bool is_top_level, void *arg)
+{
+	if (phase == RESOURCE_RELEASE_AFTER_LOCKS && is_top_level && ActivePortal != NULL &&
+		CurrentResourceOwner == TopTransactionResourceOwner && !proc_exit_inprogress &&
+		pgraft_needs_catching_up())
+		pgraft_catch_up();
+}
+
+/* False where the setting means nothing. */
+static bool
+install_in_session(void)
+{
+	if (MyProcPort == NULL || am_walsender || IsBinaryUpgrade)
+		return false;
+	if (next_executor_start != NULL)
+		return true;
+	next_executor_start = ExecutorStart_hook ? ExecutorStart_hook : standard_ExecutorStart;
+	ExecutorStart_hook = executor_start;
+	next_process_utility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
+	ProcessUtility_hook = process_utility;
+	previous_access_hook = object_access_hook;
+	object_access_hook = at_object_access;
+	RegisterXactCallback(at_transaction_event, NULL);
+	RegisterResourceReleaseCallback(at_release, NULL);
+	pgraft_watch_arrivals();
+	return true;
+}
+
+/* Outside a transaction it is a reload, which comes between a message and its transaction. */
+static void
+assign_consistency(int value, void *extra)
+{
+	if (value == CONSISTENCY_CURRENT && install_in_session() && consistency == CONSISTENCY_OFF &&
+		IsNormalProcessingMode() && !IsTransactionOrTransactionBlock() && RecoveryInProgress())
+		pgraft_catch_up();
+}
+
+/* A value of the configuration file is inherited, and not assigned again. */
+static void
+after_authentication(Port *port, int status)
+{
+	if (previous_authentication_hook)
+		previous_authentication_hook(port, status);
+	if (consistency == CONSISTENCY_CURRENT)
+		(void) install_in_session();
+}
+
+/*
+ * In the postmaster.  A mistyped value ends its start, as for the settings in guc.c.
+ */
+void
+pgraft_define_consistency(void)
+{
+	static const struct config_enum_entry values[] = {
+		{"off", CONSISTENCY_OFF, false}, {"current", CONSISTENCY_CURRENT, false}, {NULL, 0, false}
+	};
+	const char *placeholder = GetConfigOption(SETTING, true, false);
+	char	   *given = placeholder == NULL ? NULL : pstrdup(placeholder);
+
+	DefineCustomEnumVariable(SETTING,
+							 "With current, a transaction on a standby sees every commit that was acknowledged before it began.",
+							 NULL, &consistency, CONSISTENCY_OFF, values, PGC_USERSET, 0, NULL,
+							 assign_consistency, NULL);
+	if (given != NULL)
+		(void) set_config_option(SETTING, given, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, ERROR, false);
+	pgraft_define_position();
+	previous_authentication_hook = ClientAuthentication_hook;
+	ClientAuthentication_hook = after_authentication;
+}

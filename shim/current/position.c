@@ -1,0 +1,119 @@
+/*
+ * position.c
+ *	  The primary's answer to a standby: how much WAL holds every acknowledged commit.
+ *
+ * It is a setting that is computed when it is shown, so it needs no extension in the
+ * database that the standby connects to.
+ *
+ * Why it is hard: commits note nothing for this, and one with synchronous_commit = off is
+ * acknowledged before a standby can get it.  So the answer is the end of the WAL, which is
+ * flushed for it; while no transaction ends, the last answer holds.  A deposed primary does
+ * not know what another has acknowledged, and so there is no answer without a permit.
+ *
+ * Threading: the primary's backend that serves a standby; the text is read on that standby.
+ *
+ * On failure: the text is empty.
+ */
+#include "current/current.h"
+
+#include "access/transam.h"
+#include "access/xact.h"
+
+#define POSITION_FORMAT "%llu %llu %u %llX %llX"
+
+static char *unused = "";
+
+/* Whether this is the primary of a managed database, and no other server can be. */
+bool
+pgraft_is_permitted(uint64 *epoch)
+{
+	uint64		permit = pgraft_read_permit();
+
+	*epoch = PGRAFT_PERMIT_EPOCH(permit);
+	return !RecoveryInProgress() && PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED &&
+		pgraft_permit_allows(permit, true);
+}
+
+/* The count first: a transaction is counted after its record, and before its client is told. */
+static XLogRecPtr
+end_of_commits(void)
+{
+	static uint64 counted = 0;
+	static XLogRecPtr end = InvalidXLogRecPtr;
+	uint64		count = __atomic_load_n(&TransamVariables->xactCompletionCount, __ATOMIC_SEQ_CST);
+
+	if (count != counted || end == InvalidXLogRecPtr)
+		end = pgraft_flush_whole_records();
+	counted = count;
+	return end;
+}
+
+/* Under load the standbys never have all, so an earlier end is kept until they have that. */
+static XLogRecPtr
+end_of_confirmed(void)
+{
+	static XLogRecPtr confirmed = InvalidXLogRecPtr;
+	static XLogRecPtr awaited = InvalidXLogRecPtr;
+	XLogRecPtr	flushed = pgraft_flushed_lsn();
+
+	if (confirmed == flushed || pgraft_standbys_have(flushed, SYNCHRONOUS_COMMIT_REMOTE_FLUSH))
+		confirmed = awaited = flushed;
+	else if (pgraft_standbys_have(awaited, SYNCHRONOUS_COMMIT_REMOTE_FLUSH))
+	{
+		confirmed = awaited;
+		awaited = flushed;
+	}
+	return confirmed;
+}
+
+/* The permit last too: a server that is replaced loses it before its list of standbys. */
+static const char *
+show_position(void)
+{
+	static char text[128];
+	PgraftPosition position;
+	uint64		epoch;
+
+	if (pgraft_gate == NULL || !pgraft_is_permitted(&position.epoch))
+		return "";
+	position.commits = end_of_commits();
+	position.confirmed = end_of_confirmed();
+	if (!pgraft_is_permitted(&epoch) || epoch != position.epoch)
+		return "";
+	snprintf(text, sizeof(text), POSITION_FORMAT, (unsigned long long) GetSystemIdentifier(),
+			 (unsigned long long) epoch, pgraft_timeline(), (unsigned long long) position.commits,
+			 (unsigned long long) position.confirmed);
+	return text;
+}
+
+/*
+ * Returns why the text is no position of this database, or NULL.
+ */
+const char *
+pgraft_parse_position(const char *text, PgraftPosition *position)
+{
+	unsigned long long system_id;
+	unsigned long long epoch;
+	unsigned long long commits;
+	unsigned long long confirmed;
+
+	if (text == NULL ||
+		sscanf(text, POSITION_FORMAT, &system_id, &epoch, &position->timeline, &commits, &confirmed) != 5)
+		return "it has no permit to be the primary";
+	if (system_id != GetSystemIdentifier())
+		return "the server at its address has another database";
+	position->epoch = epoch;
+	position->commits = commits;
+	position->confirmed = confirmed;
+	return NULL;
+}
+
+void
+pgraft_define_position(void)
+{
+	DefineCustomStringVariable(PGRAFT_POSITION_SETTING,
+							   "What the primary tells a standby for its current reads.",
+							   NULL, &unused, "", PGC_INTERNAL,
+							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							   NULL, NULL, show_position);
+}
