@@ -13,6 +13,8 @@
  */
 #include "worker/worker.h"
 
+#include "current/current.h"
+
 PG_MODULE_MAGIC;
 
 extern PGDLLEXPORT void _PG_init(void);
@@ -27,7 +29,7 @@ request_shmem(void)
 {
 	if (previous_request_hook)
 		previous_request_hook();
-	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)));
+	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)) + pgraft_questions_bytes());
 }
 #endif
 
@@ -47,6 +49,7 @@ startup_shmem(void)
 		pgraft_prepare_restore();
 		pgraft_prepare_archiver();
 	}
+	pgraft_questions_init();
 	if (pgraft_create_shared())
 	{
 		pgraft_gate_init(&pgraft_shared()->gate);
@@ -61,7 +64,7 @@ install_shmem_hooks(void)
 	previous_request_hook = shmem_request_hook;
 	shmem_request_hook = request_shmem;
 #else
-	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)));
+	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)) + pgraft_questions_bytes());
 #endif
 	previous_startup_hook = shmem_startup_hook;
 	shmem_startup_hook = startup_shmem;
@@ -73,6 +76,7 @@ _PG_init(void)
 	if (!process_shared_preload_libraries_in_progress)
 		return;
 
+	pgraft_define_consistency();
 	pgraft_define_settings(pgraft_assign_role);
 	pgraft_check_settings();
 	install_shmem_hooks();
