@@ -1,0 +1,190 @@
+/*
+ * token.c
+ *	  pgraft_commit_token(): a name for the running transaction that no other ever has.
+ *
+ * Why it is hard: a server gives out every transaction id that its WAL does not show.  So a
+ * token belongs to a WAL record with that id, which is flushed before the client has the
+ * token.  A primary that crashes then finds the id, and a promoted standby has either the
+ * record or a timeline that leaves before it.  The record does nothing, and ends in random
+ * bytes, which tell it from another at the same place.
+ *
+ * Threading: a backend.  Transactions without a token pay nothing.
+ *
+ * On failure: an error.  Text that is not exactly a token of this cluster is 22023.
+ */
+#include "outcome/outcome.h"
+
+#include <ctype.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "access/timeline.h"
+#include "access/xact.h"
+#include "access/xlog_internal.h"
+#include "access/xloginsert.h"
+#include "catalog/pg_control.h"
+#include "port/pg_crc32c.h"
+#include "storage/fd.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/formatting.h"
+
+#define FUNCTION "pgraft_commit_token()"
+
+/* The version, and the fields in their order; then a checksum of this text (docs/formats.md). */
+#define TOKEN_FORMAT "1-%llx-%llx-%llx-%llx-%llx-%llx-%llx"
+
+/* With its headers the record is then a multiple of eight bytes long, and ends without padding. */
+#define RANDOM_BYTES 14
+
+PG_FUNCTION_INFO_V1(pgraft_commit_token);
+
+static uint32
+checksum_of(const char *text)
+{
+	pg_crc32c	crc;
+
+	INIT_CRC32C(crc);
+	COMP_CRC32C(crc, text, strlen(text));
+	FIN_CRC32C(crc);
+	return crc;
+}
+
+/* A copy of the database that runs as another cluster has the same system identifier. */
+static uint64
+own_cluster(void)
+{
+	return GetSystemIdentifier() ^ checksum_of(pgraft_cluster_id);
+}
+
+static char *
+format_token(const PgraftToken *token)
+{
+	char	   *fields = psprintf(TOKEN_FORMAT, (unsigned long long) token->cluster,
+								  (unsigned long long) token->epoch, (unsigned long long) token->timeline,
+								  (unsigned long long) token->timeline_start, (unsigned long long) token->xid,
+								  (unsigned long long) token->lsn, (unsigned long long) token->mark);
+
+	return psprintf("%s-%08x", fields, checksum_of(fields));
+}
+
+/*
+ * Blanks around it, and capitals, do no harm.
+ */
+void
+pgraft_parse_token(const char *text, PgraftToken *token)
+{
+	const char *start = text + strspn(text, " \t\r\n");
+	size_t		length = strlen(start);
+	unsigned long long fields[7] = {0};
+	char	   *clean;
+
+	while (length > 0 && isspace((unsigned char) start[length - 1]))
+		length--;
+	clean = asc_tolower(start, length);
+	(void) sscanf(clean, TOKEN_FORMAT, &fields[0], &fields[1], &fields[2], &fields[3], &fields[4],
+				  &fields[5], &fields[6]);
+	*token = (PgraftToken) {fields[0], fields[1], fields[2], fields[3], fields[4], fields[5], fields[6]};
+	if (strcmp(clean, format_token(token)) != 0 || token->lsn < XLOG_BLCKSZ ||
+		!TransactionIdIsNormal((TransactionId) token->xid))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pgraft: \"%s\" is not a commit token", text),
+				 errhint("Pass the whole result of " FUNCTION ", unchanged.")));
+	if (token->cluster != own_cluster())
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pgraft: this commit token is of another cluster"),
+				 errhint("Ask a server of the cluster in which the transaction ran.")));
+}
+
+/*
+ * The eight bytes of WAL before a position; false if this server does not have them any more.
+ */
+bool
+pgraft_read_mark(XLogRecPtr lsn, TimeLineID file_timeline, uint64 *mark)
+{
+	XLogRecPtr	at = lsn - sizeof(*mark);
+	XLogSegNo	segment = at / wal_segment_size;
+	char		path[MAXPGPATH];
+	int			fd;
+
+	XLogFilePath(path, file_timeline, segment, wal_segment_size);
+	fd = OpenTransientFile(path, O_RDONLY | PG_BINARY);
+	if (fd < 0 && errno == ENOENT)
+		return false;
+	if (fd < 0 || pread(fd, mark, sizeof(*mark), (off_t) (at % wal_segment_size)) != sizeof(*mark))
+		ereport(ERROR, (errcode_for_file_access(), errmsg("pgraft: could not read file \"%s\": %m", path)));
+	(void) CloseTransientFile(fd);
+
+	/* The file may have been recycled while it was open. */
+	return segment > XLogGetLastRemovedSegno();
+}
+
+void
+pgraft_require_managed(const char *function)
+{
+	if (PGRAFT_PERMIT_END(__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST)) ==
+		PGRAFT_PERMIT_NOT_NEEDED)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: %s needs a managed database", function),
+				 errhint("See \"pgraft.manage_replication\".")));
+}
+
+/* The record has the id of the innermost subtransaction, which is above that of the whole. */
+static XLogRecPtr
+write_record(void)
+{
+	char		bytes[RANDOM_BYTES];
+	XLogRecPtr	end;
+
+	if (!pg_strong_random(bytes, sizeof(bytes)))
+		ereport(ERROR, (errmsg("pgraft: could not generate random bytes for a commit token")));
+	(void) GetCurrentTransactionId();
+	XLogBeginInsert();
+	XLogRegisterData(bytes, sizeof(bytes));
+	end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+	XLogFlush(end);
+	return end;
+}
+
+/* A primary keeps its timeline for as long as a session lasts. */
+static XLogRecPtr
+start_of_timeline(void)
+{
+	static bool is_known = false;
+	static XLogRecPtr start;
+
+	if (!is_known)
+		start = ((TimeLineHistoryEntry *) linitial(readTimeLineHistory(pgraft_timeline())))->begin;
+	is_known = true;
+	return start;
+}
+
+Datum
+pgraft_commit_token(PG_FUNCTION_ARGS)
+{
+	PgraftToken token;
+
+	pgraft_require_managed(FUNCTION);
+	PreventCommandIfReadOnly(FUNCTION);
+	if (!IsTransactionBlock())
+		ereport(ERROR,
+				(errcode(ERRCODE_NO_ACTIVE_SQL_TRANSACTION),
+				 errmsg("pgraft: " FUNCTION " can only be used in transaction blocks"),
+				 errdetail("Here the token would tell of this statement alone."),
+				 errhint("Call it between BEGIN and COMMIT, with autocommit off.")));
+
+	/* Only a timeline that has had a permit is registered, and keeps its number to itself. */
+	pgraft_look_as_primary();
+	token.cluster = own_cluster();
+	token.epoch = PGRAFT_PERMIT_EPOCH(pgraft_read_permit());
+	token.timeline = pgraft_timeline();
+	token.timeline_start = start_of_timeline();
+	token.xid = U64FromFullTransactionId(GetTopFullTransactionId());
+	do
+		token.lsn = write_record();
+	while (!pgraft_read_mark(token.lsn, pgraft_timeline(), &token.mark));
+	PG_RETURN_TEXT_P(cstring_to_text(format_token(&token)));
+}
