@@ -233,3 +233,14 @@ COMMENT ON FUNCTION pgraft.enroll() IS 'the secrets and settings that a new memb
 
 REVOKE ALL ON FUNCTION pgraft.add_token(text, text, interval), pgraft.revoke_token(text), pgraft.enroll()
 	FROM PUBLIC;
+
+-- The outcome of a commit whose answer was lost; for everybody
+
+CREATE FUNCTION pgraft_commit_token() RETURNS text
+	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft_commit_token() IS 'names the running transaction, for pgraft_commit_outcome';
+
+CREATE FUNCTION pgraft_commit_outcome(token text) RETURNS text
+	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft_commit_outcome(text) IS
+	'committed, rolled back, or unknown as yet: what has become of the transaction of a token';

@@ -53,7 +53,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft_maintenance(''1 min'')'), ('pgraft_configure_failover(''sync'')'),
 	('pgraft_set_config(''work_mem'', ''8MB'')'), ('pgraft_begin_restart()'), ('pgraft.get_config()'),
 	('pgraft.get_config_status()'), ('pgraft.get_restart()'),
-	('pgraft_detach()');
+	('pgraft_commit_token()'), ('pgraft_commit_outcome(''none'')'), ('pgraft_detach()');
 \pset format unaligned
 SELECT call, test.report('SELECT ' || call) AS outcome FROM test.calls ORDER BY place;
 \pset format aligned
