@@ -1,0 +1,164 @@
+// pgraft_commit_token and pgraft_commit_outcome, also where pg_xact_status is wrong.
+using System.Globalization;
+using System.Numerics;
+using Npgsql;
+using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
+
+namespace PgRaft.Cluster.Tests;
+
+[Trait("Category", "versions")]
+public sealed class CommitOutcomeTests : ServerTest
+{
+    private const string Committed = "committed";
+    private const string RolledBack = "rolled back";
+    private const string Take = "SELECT pgraft_commit_token()";
+    private const string Ask = "SELECT pgraft_commit_outcome($1)";
+
+    // The places of a token's fields.
+    private const int Epoch = 2;
+    private const int TimelineStart = 4;
+    private const int Xid = 5;
+    private const int Mark = 7;
+
+    [Fact]
+    public async Task Every_server_tells_the_outcome_once_the_standbys_have_it()
+    {
+        var cluster = await LostCommits.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
+        await using var session = await primary.OpenAsync();
+        string rolledBack = await TokenAsync(session, "BEGIN", "ROLLBACK");
+        string committed = await TokenAsync(session, "BEGIN; SAVEPOINT s", "ROLLBACK TO s; COMMIT");
+        string open = await TokenAsync(session, "BEGIN", "SELECT 1");
+        await AssertOutcomesAsync(cluster, (rolledBack, RolledBack), (committed, Committed));
+        Assert.Equal("unknown", await primary.ScalarAsync<string>(Ask, open));
+        Assert.Equal("unknown", await standby.ScalarAsync<string>(Ask, open));
+
+        await using (await LostCommits.HoldSendersAsync(primary, 3))
+        {
+            await session.ExecuteAsync(
+                "SET LOCAL synchronous_commit = local; INSERT INTO orders VALUES (1); COMMIT");
+            await Poll.UntilAsync("one standby shows it", () => standby.ScalarAsync<bool>(
+                "SELECT EXISTS (TABLE orders)"));
+            Assert.Equal(["unknown", "unknown"], await Task.WhenAll(
+                primary.ScalarAsync<string>(Ask, open), standby.ScalarAsync<string>(Ask, open)));
+        }
+
+        await AssertOutcomesAsync(
+            cluster, (open, Committed), ($" {committed.ToUpperInvariant()}\n", Committed),
+            (With(committed, TimelineStart, 1), RolledBack));
+        await AssertRefusalsAsync(primary, standby, committed);
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task It_stays_right_through_a_crash_and_two_failovers_that_reuse_ids()
+    {
+        var cluster = await LostCommits.StartAsync();
+        Keep(cluster.Servers);
+        List<(string Token, string Outcome)> known = [];
+        var primary = cluster.Servers[1];
+        await primary.ExecuteAsync("SELECT pgraft_maintenance('5 min')");
+        await using (var session = await primary.OpenAsync())
+        {
+            known.Add((await TokenAsync(session, "BEGIN", "COMMIT"), Committed));
+            known.Add((await TokenAsync(session, "BEGIN", "SELECT 1"), RolledBack));
+            await primary.KillAsync();
+            await primary.StartAsync();
+        }
+
+        Assert.Same(primary, await cluster.SettledAsync(LostCommits.Patience));
+        Assert.Equal(1, await primary.ScalarAsync<int>(
+            "SELECT timeline_id FROM pg_control_checkpoint()"));
+        await primary.ExecuteAsync("SELECT pgraft_maintenance(NULL)");
+        await AssertOutcomesAsync(cluster, [.. known]);
+        for (int failover = 0; failover < 2; failover++)
+        {
+            string[] tokens = new string[LostCommits.Groups];
+            var old = primary;
+            primary = await LostCommits.AtFailoverAsync(cluster, 1, async number =>
+            {
+                await using var session = await old.OpenAsync();
+                tokens[number] = await TokenAsync(
+                    session, "BEGIN", $"INSERT INTO orders VALUES ({number})");
+                await Assert.ThrowsAnyAsync<NpgsqlException>(() => session.ExecuteAsync("COMMIT"));
+            });
+
+            // Not if the standby without it has reported first.
+            bool hasFirst = await primary.ScalarAsync<bool>("DELETE FROM orders RETURNING true");
+            known.AddRange(tokens.Select(
+                (token, group) => (token, group == 0 && hasFirst ? Committed : RolledBack)));
+            await primary.ExecuteAsync(
+                "DO $$BEGIN FOR i IN 1..9 LOOP PERFORM txid_current(); COMMIT; END LOOP; END$$");
+            Assert.Equal(Committed, await primary.ScalarAsync<string>(
+                "SELECT pg_xact_status($1::xid8)", $"{Field(tokens[^1], Xid)}"));
+            await AssertOutcomesAsync(cluster, [.. known]);
+        }
+    }
+
+    /// <summary>The first answer other than "unknown".</summary>
+    internal static Task<string> FinalAsync(NpgsqlConnection session, string token) =>
+        Poll.UntilAsync(
+            "the outcome is known", () => session.ScalarAsync<string>(Ask, token),
+            outcome => outcome != "unknown", LostCommits.Patience);
+
+    private static async Task<string> TokenAsync(
+        NpgsqlConnection session, string before, string after)
+    {
+        await session.ExecuteAsync(before);
+        string token = await session.ScalarAsync<string>(Take);
+        await session.ExecuteAsync(after);
+        return token;
+    }
+
+    private static async Task AssertOutcomesAsync(
+        ManagedCluster cluster, params (string Token, string Outcome)[] known)
+    {
+        foreach (var server in cluster.Servers.Servers)
+        {
+            await using var session = await Poll.UntilAsync(
+                "it takes connections", server.OpenAsync, _ => true);
+            foreach (var (token, outcome) in known)
+            {
+                Assert.Equal(outcome, await FinalAsync(session, token));
+            }
+        }
+    }
+
+    private static async Task AssertRefusalsAsync(
+        TestServer primary, TestServer standby, string token)
+    {
+        string golden = await File.ReadAllTextAsync(Path.Combine(
+            TestRun.Top, "tests/PgRaft.Cluster.Tests/golden/commit_token_v1.txt"));
+        (string Text, string Error)[] refused =
+        [
+            ("", "22023.*not a commit token"), (token[..^1], "22023.*not a commit token"),
+            (token.Insert(token.Length - 10, "1"), "22023.*not a commit token"),
+            (golden, "22023.*another cluster"), (With(token, Epoch, 99), "22023.*not reached"),
+            (With(token, Xid, 5), "55000.*too old"), (With(token, Mark, 1), "55000.*replaced"),
+        ];
+        foreach (var (text, error) in refused)
+        {
+            Assert.Matches(
+                error,
+                (await primary.ErrorOfAsync($"SELECT pgraft_commit_outcome('{text}')")).Message);
+        }
+
+        Assert.Equal("25P01", (await primary.ErrorOfAsync(Take)).SqlState);
+        Assert.Equal("25006", (await standby.ErrorOfAsync($"BEGIN; {Take}")).SqlState);
+    }
+
+    private static ulong Field(string token, int place) =>
+        ulong.Parse(token.Split('-')[place], NumberStyles.HexNumber, CultureInfo.InvariantCulture);
+
+    // The token of a transaction that differs in one field, as docs/formats.md describes it.
+    private static string With(string token, int place, ulong value)
+    {
+        string[] fields = token.Split('-')[..^1];
+        fields[place] = $"{value:x}";
+        string text = string.Join('-', fields);
+        uint sum = text.Aggregate(uint.MaxValue, (crc, c) => BitOperations.Crc32C(crc, (byte)c));
+        return $"{text}-{~sum:x8}";
+    }
+}
