@@ -38,7 +38,8 @@ public sealed class DatabaseRunTests
             "--output", Path.Combine(Harness.TestRun.Directory, "controls"));
 
         Assert.True(status == 1, report);
-        Assert.Contains("a stale read: node 1", report, StringComparison.Ordinal);
+        Assert.Matches("a stale read: node 1 .* called itself read-write", report);
+        Assert.Contains("was asked for a current read", report, StringComparison.Ordinal);
         Assert.Contains("the archive does not restore", report, StringComparison.Ordinal);
     }
 

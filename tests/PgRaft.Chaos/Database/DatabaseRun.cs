@@ -26,6 +26,7 @@ internal sealed class DatabaseRun(
     private int _lost;
     private int _reads;
     private int _freshReads;
+    private int _currentReads;
     private bool _isHealed = true;
     private long _maxLagBytes;
     private IReadOnlyList<Loss> _losses = [];
@@ -138,6 +139,7 @@ internal sealed class DatabaseRun(
     {
         await using var readers = new AccountReaders(cluster.Servers.Servers, accounts);
         await using var fresh = new FreshReaders(cluster.Servers.Servers, options.StaleReads);
+        await using var current = new CurrentReaders(cluster.Servers.Servers, options.StaleReads);
         int stretch = 1;
         do
         {
@@ -148,8 +150,9 @@ internal sealed class DatabaseRun(
             _acknowledged = load.Acknowledged;
             _reads = readers.Reads;
             _violations.AddRange(readers.Violations.Take(MostShown));
-            _violations.AddRange(fresh.Judge(load.Inserts, mayLose: IsAsync).Take(MostShown));
-            _freshReads = fresh.Judged;
+            _violations.AddRange(fresh.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
+            _violations.AddRange(current.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
+            (_freshReads, _currentReads) = (fresh.Reads.Judged, current.Reads.Judged);
         }
         while (DateTime.UtcNow < end && _violations.Count == 0);
     }
@@ -273,6 +276,7 @@ internal sealed class DatabaseRun(
 
         show($"sums of the accounts read: {_reads}");
         show($"reads where a server called itself read-write: {_freshReads}");
+        show($"current reads: {_currentReads}");
         show($"files in the archive: {archive.Names.Length}, {archive.Bytes >> 20} MB; refused as "
             + $"different: {archive.Refusals.Length}");
         Array.ForEach(archive.Refusals, show);

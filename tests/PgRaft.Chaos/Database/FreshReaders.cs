@@ -3,7 +3,6 @@
 // sent. Most reads are later statements of an open transaction.
 //
 // Threading: one task a server; one other task may judge. Failure: errors are no reads.
-using System.Collections.Concurrent;
 using System.Diagnostics;
 using Npgsql;
 using PgRaft.Harness;
@@ -16,7 +15,6 @@ internal sealed class FreshReaders : IAsyncDisposable
     private const int CallSeconds = 10;
     private const int ReadsInTransaction = 20;
 
-    private readonly ConcurrentQueue<Read> _reads = new();
     private readonly bool _readsAnyway;
     private readonly Task _running;
     private volatile bool _isStopping;
@@ -30,52 +28,12 @@ internal sealed class FreshReaders : IAsyncDisposable
         _running = Task.WhenAll(servers.Select(s => Task.Run(() => KeepReadingAsync(s))));
     }
 
-    public int Judged { get; private set; }
-
-    /// <summary>The stale ones among the reads since the last call.</summary>
-    /// <param name="inserts">All that were acknowledged, those of each client in order.</param>
-    /// <param name="mayLose">A later epoch may lack what an earlier one has acknowledged.</param>
-    public IReadOnlyList<string> Judge(IEnumerable<Insert> inserts, bool mayLose)
-    {
-        var reads = new List<Read>();
-        while (_reads.TryDequeue(out var read))
-        {
-            reads.Add(read);
-        }
-
-        Judged += reads.Count;
-        Insert[][] clients = [.. inserts.GroupBy(i => i.Client).Select(g => g.ToArray())];
-        return
-        [
-            .. from read in reads
-               let missed = clients.Select(own => LastBefore(own, read.SentAt)).FirstOrDefault(
-                   i => i is not null && i.Number > read.Seen[i.Client]
-                       && (!mayLose || i.Epoch >= read.Seen[0]))
-               where missed is not null
-               select FormattableString.Invariant(
-                   $"a stale read: node {read.Server} in epoch {read.Seen[0]} called itself ")
-                   + FormattableString.Invariant(
-                       $"read-write and, {Stopwatch.GetElapsedTime(missed.At, read.SentAt)} ")
-                   + $"later, lacked {missed}",
-        ];
-    }
+    public SeenNumbers Reads { get; } = new("called itself read-write");
 
     public async ValueTask DisposeAsync()
     {
         _isStopping = true;
         await _running;
-    }
-
-    private static Insert? LastBefore(Insert[] inserts, long moment)
-    {
-        var (low, high) = (0, inserts.Length);
-        while (low < high)
-        {
-            int middle = (low + high) / 2;
-            (low, high) = inserts[middle].At < moment ? (middle + 1, high) : (low, middle);
-        }
-
-        return low == 0 ? null : inserts[low - 1];
     }
 
     private async Task KeepReadingAsync(TestServer server)
@@ -132,12 +90,9 @@ internal sealed class FreshReaders : IAsyncDisposable
             _readsAnyway);
         if (seen.Length > 0)
         {
-            _reads.Enqueue(new Read(nodeId, sent, seen));
+            Reads.Add(nodeId, sent, seen);
         }
 
         return seen.Length > 0;
     }
-
-    // Seen is the epoch, and then the last number of each client.
-    private sealed record Read(int Server, long SentAt, long[] Seen);
 }
