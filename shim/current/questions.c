@@ -18,11 +18,16 @@
  */
 #include "current/current.h"
 
+#include <linux/futex.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "replication/walreceiver.h"
 #include "sql/sql.h"
 #include "storage/lwlock.h"
+#include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
@@ -36,13 +41,16 @@
 /* Naps for replay begin with one millisecond, and grow to this. */
 #define LONGEST_NAP_MS 10
 
+/* In one queue an answer would also wake those who wait for the next. */
+#define QUEUES 4
+
 #define NO_ANSWER "The primary has not answered"
 
 /* Invariant: answered <= sent, and wanted <= sent + 1. */
 typedef struct Questions
 {
 	slock_t		lock;
-	ConditionVariable has_answer;
+	uint32		queues[QUEUES]; /* futexes by the question's number; count answers */
 	Latch	   *worker;			/* NULL = there is none */
 	bool		is_asking;		/* it looks again by itself afterwards */
 	int64		next_start_ms;
@@ -78,7 +86,6 @@ pgraft_questions_init(void)
 	{
 		memset(questions, 0, sizeof(*questions));
 		SpinLockInit(&questions->lock);
-		ConditionVariableInit(&questions->has_answer);
 	}
 	LWLockRelease(AddinShmemInitLock);
 }
@@ -112,6 +119,13 @@ fetch_position(PgraftPosition *position)
 	return failure;
 }
 
+static void
+wake_queue(uint32 *queue)
+{
+	__atomic_add_fetch(queue, 1, __ATOMIC_SEQ_CST);
+	(void) syscall(SYS_futex, queue, FUTEX_WAKE, INT_MAX, NULL, NULL, 0);
+}
+
 /* Numbered first, sent second.  False if it has failed. */
 static bool
 ask_once(void)
@@ -119,8 +133,10 @@ ask_once(void)
 	PgraftPosition position;
 	const char *failure;
 	uint64		number;
+	uint64		answered;
 
 	SpinLockAcquire(&questions->lock);
+	answered = questions->answered;
 	number = ++questions->sent;
 	questions->is_asking = true;
 	SpinLockRelease(&questions->lock);
@@ -134,8 +150,8 @@ ask_once(void)
 		questions->answered = number;
 	}
 	SpinLockRelease(&questions->lock);
-	if (failure == NULL)
-		ConditionVariableBroadcast(&questions->has_answer);
+	for (uint64 i = 0; failure == NULL && i < Min(number - answered, QUEUES); i++)
+		wake_queue(&questions->queues[(number - i) % QUEUES]);
 	return failure == NULL;
 }
 
@@ -147,7 +163,6 @@ leave(int code, Datum arg)
 	questions->is_asking = false;
 	questions->next_start_ms = 0;
 	SpinLockRelease(&questions->lock);
-	ConditionVariableBroadcast(&questions->has_answer);
 }
 
 static bool
@@ -232,17 +247,22 @@ start_worker(void)
 	SpinLockRelease(&questions->lock);
 }
 
-/*
- * One wait for the latch or the clock.  PGRAFT_WAIT_DONE means that there is time for more.
- */
-PgraftWaitResult
-pgraft_nap(const PgraftWait *wait, long most_ms)
+static uint32
+wait_event(void)
 {
 	static uint32 event = 0;
-	int64		left_ms = wait->give_up_ms - pgraft_boot_ms();
 
 	if (event == 0)
 		event = pgraft_new_wait_event("PgraftCurrentRead");
+	return event;
+}
+
+/* Shortens a wait to the time that is left, if there may be one. */
+static PgraftWaitResult
+limit_wait(const PgraftWait *wait, long *ms)
+{
+	int64		left_ms = wait->give_up_ms - pgraft_boot_ms();
+
 	CHECK_FOR_INTERRUPTS();
 	if (QueryCancelPending || ProcDiePending)
 		return PGRAFT_WAIT_CANCELLED;
@@ -250,10 +270,44 @@ pgraft_nap(const PgraftWait *wait, long most_ms)
 	/* Replay may wait for a barrier, which cannot be passed while interrupts are held. */
 	if (left_ms <= 0 || (ProcSignalBarrierPending && InterruptHoldoffCount > 0))
 		return PGRAFT_WAIT_FAILED;
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-					 (long) Min(left_ms, most_ms), event);
-	ResetLatch(MyLatch);
+	*ms = (long) Min(left_ms, *ms);
 	return PGRAFT_WAIT_DONE;
+}
+
+/*
+ * One wait for the latch or the clock.  PGRAFT_WAIT_DONE means that there is time for more.
+ */
+PgraftWaitResult
+pgraft_nap(const PgraftWait *wait, long most_ms)
+{
+	PgraftWaitResult result = limit_wait(wait, &most_ms);
+
+	if (result != PGRAFT_WAIT_DONE)
+		return result;
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, most_ms, wait_event());
+	ResetLatch(MyLatch);
+	return result;
+}
+
+/*
+ * The same for a queue.  One call wakes all of it, where latches cost a signal for each
+ * session.  An interrupt that comes just before the wait is noticed after it.
+ */
+static PgraftWaitResult
+stand_in_queue(const PgraftWait *wait, uint32 *queue, uint32 answers)
+{
+	long		most_ms = RETRY_MS;
+	PgraftWaitResult result = limit_wait(wait, &most_ms);
+	struct timespec limit = {.tv_nsec = most_ms * 1000000};
+
+	if (result != PGRAFT_WAIT_DONE)
+		return result;
+	pgstat_report_wait_start(wait_event());
+	(void) syscall(SYS_futex, queue, FUTEX_WAIT, answers, &limit, NULL, 0);
+	pgstat_report_wait_end();
+	if (!PostmasterIsAlive())
+		proc_exit(1);
+	return result;
 }
 
 /* Returns the number of the first question that has not been sent. */
@@ -301,19 +355,18 @@ pgraft_ask_primary(PgraftWait *wait, PgraftPosition *position)
 {
 	PgraftWaitResult result = PGRAFT_WAIT_DONE;
 	char		failure[PGRAFT_REASON_BYTES];
-	uint64		number;
+	uint64		number = want_next(wait->give_up_ms);
+	uint32	   *queue = &questions->queues[number % QUEUES];
 
-	/* Queued first, looked second: no answer slips through between. */
-	ConditionVariablePrepareToSleep(&questions->has_answer);
-	number = want_next(wait->give_up_ms);
-	while (result == PGRAFT_WAIT_DONE && !take_answer(number, position))
+	while (result == PGRAFT_WAIT_DONE)
 	{
-		result = RecoveryInProgress() ? pgraft_nap(wait, RETRY_MS) : PGRAFT_WAIT_PROMOTED;
-		if (result == PGRAFT_WAIT_DONE && take_answer(number, position))
+		/* Counted first, looked second: no answer slips through between. */
+		uint32		answers = __atomic_load_n(queue, __ATOMIC_SEQ_CST);
+
+		if (take_answer(number, position))
 			break;
-		ConditionVariablePrepareToSleep(&questions->has_answer);
+		result = RecoveryInProgress() ? stand_in_queue(wait, queue, answers) : PGRAFT_WAIT_PROMOTED;
 	}
-	ConditionVariableCancelSleep();
 	if (result != PGRAFT_WAIT_FAILED)
 		return result;
 	SpinLockAcquire(&questions->lock);
