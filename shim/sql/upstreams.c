@@ -22,6 +22,7 @@
 #include "sql/sql.h"
 
 #include <dlfcn.h>
+#include <poll.h>
 
 #include "access/twophase.h"
 #include "postmaster/interrupt.h"
@@ -137,6 +138,11 @@ disconnect(Libpq *libpq)
 static bool
 wait_for(const Libpq *libpq, int event, int64 deadline_ns)
 {
+	struct pollfd readable = {.fd = libpq->socket(libpq->connection), .events = POLLIN};
+
+	/* One system call instead of six, for an answer that comes at once. */
+	if (event == WL_SOCKET_READABLE && poll(&readable, 1, 1) > 0)
+		return true;
 	for (;;)
 	{
 		int64		left_ms = (deadline_ns - pgraft_now_ns()) / 1000000;
