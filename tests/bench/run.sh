@@ -5,13 +5,14 @@
 #
 #   tests/bench/run.sh [SECONDS PER LINE, default 5] [PART]...
 #
-# Parts: log, put, calls, many_puts, scrape, lines; all of them by default. And gate, which takes ten
+# Parts: log, put, calls, many_puts, scrape, current, lines; all of them by default. And gate, which takes ten
 # minutes and needs valgrind, and gate_rate, which is its comparison by pgbench alone.
 # Ends with 1 when a demand is missed. Everything must be built first, which `make bench` sees to.
 
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
 . "$PGRAFT_ROOT/tests/bench/servers.sh"
 . "$PGRAFT_ROOT/tests/bench/gate.sh"
+. "$PGRAFT_ROOT/tests/bench/current.sh"
 
 readonly SECONDS_PER_LINE=${1:-5}
 readonly LOG_LIMIT=1.3 PUT_LIMIT=4 PUTS_LIMIT=12000 CALLS_LIMIT=1000000
@@ -32,6 +33,7 @@ finish()
     stop_etcd
     stop_cluster
     stop_gate_servers immediate
+    stop_current_servers
     remove_server_dir "$dir"
     remove_temporary_stage
 }
@@ -254,7 +256,7 @@ main()
 {
     local part
     local -a parts=("${@:2}")
-    [ ${#parts[@]} -gt 0 ] || parts=(log put calls many_puts scrape lines)
+    [ ${#parts[@]} -gt 0 ] || parts=(log put calls many_puts scrape current lines)
     for part in "${parts[@]}"; do
         declare -F "judge_$part" >/dev/null || [ "$part" = lines ] || die "no such part: $part"
     done
