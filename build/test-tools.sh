@@ -37,6 +37,9 @@ packages_missing()
     fi
     if [ "$chosen" != everyday ] && needs_tools_of cluster; then
         [ -x /usr/bin/chromium ] || printf 'chromium\n'
+        /usr/bin/python3 -c 'import psycopg' 2>/dev/null || printf 'python3-psycopg\n'
+        [ -f /usr/share/java/postgresql.jar ] || printf 'libpostgresql-jdbc-java\n'
+        command -v javac >/dev/null || printf 'default-jdk-headless\n'
     fi
     if [ "$chosen" != everyday ] && needs_tools_of cli; then
         [ -x /usr/bin/python3 ] || printf 'python3\n'
