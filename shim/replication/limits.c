@@ -30,8 +30,6 @@ static const struct
 /* The setting's variable while PostgreSQL's own is off; so no restart is pending for it. */
 static bool hot_standby = false;
 
-static bool is_fitted = false;
-
 /* -1 if it is not one of them. */
 int
 pgraft_limit_in(const ControlFileData *control, const char *name)
@@ -79,11 +77,17 @@ pgraft_awaits_promotion(void)
 	return hot_standby && RecoveryInProgress();
 }
 
+static bool
+needs_primarys_limits(void)
+{
+	return pgraft_manage_replication && EnableHotStandby && pgraft_exists("standby.signal");
+}
+
 /* Whether another start would get further than this one. */
 bool
 pgraft_has_met_higher_limits(void)
 {
-	return is_fitted && pgraft_has_low_limits();
+	return needs_primarys_limits() && pgraft_has_low_limits();
 }
 
 /*
@@ -97,7 +101,7 @@ pgraft_fit_limits(void)
 	const char *name;
 
 	(void) unsetenv(FOR_PROMOTION);
-	if (!pgraft_manage_replication || !EnableHotStandby || !pgraft_exists("standby.signal"))
+	if (!needs_primarys_limits())
 		return;
 	if (is_for_promotion && !pgraft_exists("backup_label"))
 	{
@@ -114,5 +118,4 @@ pgraft_fit_limits(void)
 				(errmsg("pgraft: [12] this standby starts with %s = %d, which the primary's WAL needs",
 						name, pgraft_limit_in(control, name))));
 	}
-	is_fitted = true;
 }

@@ -12,7 +12,8 @@
  * Threading: the postmaster, before it has children; the worker's main thread plans.
  *
  * On failure: the server runs as before, and its member reports the trial's error until the
- * settings change or a later start succeeds.
+ * settings change or a later start succeeds.  If the old values cannot be put back, the
+ * start fails, and the next one tries that again.
  */
 #include "replication/replication.h"
 
@@ -28,6 +29,7 @@
 #include "utils/pidfile.h"
 
 #define CHILDREN_LIMIT_S 30
+#define CORRECTION_PAUSE_S 5
 
 /* In data_dir. */
 #define PENDING "settings.pending"
@@ -105,20 +107,30 @@ keep_old_values(const char *mark)
 	return pgraft_write_text(pgraft_in_data_dir(BEFORE), text->data);
 }
 
+/* Only those that differ: a file that has never taken the new ones needs no write. */
 static bool
 write_values_of(const char *file)
 {
 	PgraftSetting changes[PGRAFT_MOST_CHANGES];
+	ConfigVariable *present;
 	ConfigVariable *item;
 	int			count = 0;
 	bool		has_changed;
 
-	if (!pgraft_parse_settings(pgraft_in_data_dir(file), true, &item))
+	if (!pgraft_parse_settings(psprintf("%s/" PG_AUTOCONF_FILENAME, DataDir), false, &present) ||
+		!pgraft_parse_settings(pgraft_in_data_dir(file), true, &item))
 		return false;
 	for (; item != NULL && count < PGRAFT_MOST_CHANGES; item = item->next)
-		changes[count++] = strcmp(item->name, PGRAFT_LINE_UNSET) == 0 ?
+	{
+		PgraftSetting wanted = strcmp(item->name, PGRAFT_LINE_UNSET) == 0 ?
 			(PgraftSetting) {item->value, NULL} : (PgraftSetting) {item->name, item->value};
-	return pgraft_alter_system(changes, count, &has_changed) || pgraft_file_failed("write", PG_AUTOCONF_FILENAME);
+		const char *value = pgraft_value_in(present, wanted.name);
+
+		if (value == NULL || wanted.value == NULL ? value != wanted.value : strcmp(value, wanted.value) != 0)
+			changes[count++] = wanted;
+	}
+	return count == 0 || pgraft_alter_system(changes, count, &has_changed) ||
+		pgraft_file_failed("write", PG_AUTOCONF_FILENAME);
 }
 
 /* One that no longer loads pgraft ends too, because it has no socket. */
@@ -140,7 +152,11 @@ put_back(const char *reason)
 
 	ereport(WARNING, (errmsg("pgraft: [11] this server does not start with the cluster's new settings, and keeps the old ones")));
 	(void) pgraft_write_text(pgraft_in_data_dir(FAILED), psprintf("%.*s\n%s", (int) strcspn(before, "\n"), before, reason));
-	(void) write_values_of(BEFORE);
+	if (!write_values_of(BEFORE))
+		ereport(FATAL,
+				(errmsg("pgraft: could not put the old settings back into \"%s\"", PG_AUTOCONF_FILENAME),
+				 errdetail("They are kept in \"%s\".", pgraft_in_data_dir(BEFORE)),
+				 errhint("Correct the error above, and start the server again.")));
 	if (!pgraft_remove_tree(pgraft_in_data_dir(BEFORE)))
 		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
 }
@@ -183,10 +199,20 @@ wait_for_children(void)
 static void
 start_again(int code, Datum arg)
 {
-	if (code == 0 || pgraft_is_shutting_down() || !(is_unconfirmed() || pgraft_has_met_higher_limits()))
+	if (code == 0 || !pgraft_manage_replication || pgraft_is_shutting_down() ||
+		!(is_unconfirmed() || pgraft_has_met_higher_limits()))
 		return;
 	(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);
 	wait_for_children();
+
+	/* A postmaster that has outlived an error in pg_hba.conf is the last one that can. */
+	while (!is_unconfirmed() && !pgraft_settings_allow_start())
+	{
+		ereport(LOG,
+				(errmsg("pgraft: this standby waits to start with higher limits, because its configuration has an error"),
+				 errhint("Correct the error above. The server then starts automatically.")));
+		pgraft_pause(CORRECTION_PAUSE_S);
+	}
 	pgraft_replace_postmaster();
 }
 
@@ -200,10 +226,11 @@ pgraft_take_pending_settings(void)
 	bool		has_failed = is_unconfirmed() && getenv(TRIED) == NULL;
 
 	(void) unsetenv(TRIED);
-	if (!pgraft_manage_replication || pgraft_is_recovered())
+	if (pgraft_is_recovered())
 		return;
-	if (text[0] == '\0' && !has_failed)
+	if (!pgraft_manage_replication || (text[0] == '\0' && !has_failed))
 	{
+		/* A reload can switch management on. */
 		on_proc_exit(start_again, (Datum) 0);
 		return;
 	}

@@ -109,6 +109,61 @@ public sealed class ClusterSettingsTests : ServerTest
     }
 
     [Fact]
+    public async Task Old_values_are_kept_until_they_are_back_in_the_file()
+    {
+        var server = (await StartAsync(1)).Servers[1];
+        string obstacle = $"{server.DataDirectory}/postgresql.auto.conf.tmp";
+        await server.ExecuteAsync("ALTER SYSTEM SET max_files_per_process = 900");
+        await server.ExecuteAsync("ALTER SYSTEM SET work_mem = '5MB'");
+        await SetAsync(server, "max_files_per_process", "999");
+        await server.KillAsync();
+
+        // New values that cannot be written leave nothing to put back.
+        Directory.CreateDirectory(obstacle);
+        await server.StartAsync();
+        Directory.Delete(obstacle);
+        await AnswersAsync(server, "SHOW max_files_per_process", "900");
+        await server.KillAsync();
+
+        // As a start with new values leaves it that has not finished.
+        string before = $"{server.DirectoryBeside}/settings.before";
+        await File.WriteAllTextAsync(
+            before, "# 1\nmax_files_per_process = '800'\n", TestContext.Current.CancellationToken);
+        Directory.CreateDirectory(obstacle);
+        var failure = await Assert.ThrowsAsync<InvalidOperationException>(server.StartAsync);
+        Assert.Contains("could not put", failure.Message, StringComparison.Ordinal);
+        Directory.Delete(obstacle);
+        await server.StartAsync();
+
+        await AnswersAsync(server, "SHOW max_files_per_process", "800");
+    }
+
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_standby_that_restarts_for_higher_limits_outlasts_an_error_in_pg_hba()
+    {
+        var cluster = await StartAsync();
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
+        var token = TestContext.Current.CancellationToken;
+        string file = $"{standby.DataDirectory}/pg_hba.conf";
+        string rules = await File.ReadAllTextAsync(file, token);
+        await SetAsync(primary, "max_connections", "300");
+        await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
+        await File.AppendAllTextAsync(file, "host all all samenet trsut\n", token);
+
+        await primary.KillAsync();
+        await primary.StartAsync();
+        await Poll.UntilAsync(
+            "the standby waits", () => Task.FromResult(standby.Log()),
+            log => log.Contains("waits to start with higher limits", StringComparison.Ordinal),
+            Patience);
+        await File.WriteAllTextAsync(file, rules, token);
+
+        await AllShowAsync(cluster, "max_connections", "300");
+        await cluster.FollowedAsync(primary, Patience);
+    }
+
+    [Fact]
     public async Task Standbys_follow_a_primary_that_was_restarted_first()
     {
         var cluster = await StartAsync();
