@@ -16,8 +16,12 @@ internal sealed class SettingsFile(IRaftNode node, IDatabase database, NodeOptio
 {
     private const int RetryMs = 5000;
 
+    // A standby may lower a limit once it has replayed the primary's, which nothing announces.
+    private const int LoweringMs = 1000;
+
     private long _written;
     private long _retryMs;
+    private long _loweringMs;
     private SettingsState? _failure;
 
     public static void RequireAuthentication(IRaftNode node)
@@ -42,13 +46,14 @@ internal sealed class SettingsFile(IRaftNode node, IDatabase database, NodeOptio
         if (server.SystemId != state.SystemId || server.IsRecovered
             || server.Role == ServerRole.Starting
             || (own.IsOf(state) && own.Has(SettingsMarks.ForPromotion) == isForPromotion
-                && !own.Has(SettingsMarks.Lowering)
+                && (!own.Has(SettingsMarks.Lowering) || database.NowMs < _loweringMs)
                 && (own.Problem is null || database.NowMs < _retryMs)))
         {
             return;
         }
 
         (_failure, _retryMs) = (null, database.NowMs + RetryMs);
+        _loweringMs = database.NowMs + LoweringMs;
         try
         {
             await WriteAsync(wanted).ConfigureAwait(false);
