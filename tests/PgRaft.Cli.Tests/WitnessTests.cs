@@ -6,6 +6,8 @@ namespace PgRaft.Cli.Tests;
 [Trait("Category", "slow")]
 public sealed class WitnessTests : ProgramTest
 {
+    private const long ResidentLimitBytes = 25_000_000;
+
     [Fact]
     public async Task They_survive_the_loss_of_any_one_and_still_rewind()
     {
@@ -14,9 +16,11 @@ public sealed class WitnessTests : ProgramTest
         string[] join = [.. witness.Join(invitation), "--witness"];
 
         await second.ExpectAsync(3, "no witness of this cluster", join);
+        await witness.ExpectAsync(2, "needed together", [.. join, "--key-file", "member.key"]);
         await witness.CutAsync("member.crt", join);
         await witness.ExpectAsync(0, "survives the loss of any one server", join);
 
+        await IdlesSmallAsync(witness);
         Assert.False(File.Exists($"{witness.Data}/pgpass"));
         Assert.Matches(@"\n3 +witness", await second.ExpectAsync(0, "healthy", "status"));
         Assert.Equal(2, (await first.ExpectAsync(0, "", "uri")).Split(',').Length);
@@ -29,6 +33,7 @@ public sealed class WitnessTests : ProgramTest
         await first.AwaitHealthyAsync();
         Assert.Contains("a standby (rewind)", File.ReadAllText($"{first.Root}/log"));
         Assert.Equal("1", await second.SqlAsync("SELECT count(*) FROM pg_replication_slots"));
+        await IdlesSmallAsync(witness);
 
         await Command.RunAsync("sh", "-c", $"kill -9 $(cat {witness.Data}/witness.pid)");
         await first.AwaitAsync(6, "node 3: it has not reported", "status");
@@ -57,6 +62,86 @@ public sealed class WitnessTests : ProgramTest
         Assert.Equal("4MB", await second.SqlAsync("SHOW work_mem"));
     }
 
+    [Fact]
+    public async Task It_takes_the_settings_of_the_cluster_that_matter_to_a_leader()
+    {
+        const string History = "SELECT compacted_revision > 0 FROM pgraft.kv";
+        var (first, invitation) = await NewClusterAsync();
+        await first.ExpectAsync(0, "in force", "config", "set", "pgraft.batch_size=50");
+        await JoinAsync(invitation);
+        var witness = await NewSiteAsync();
+        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        await first.SqlAsync("SELECT pgraft_transfer_leadership(3)");
+        await first.SqlAsync("SELECT pgraft_kv_put('k', i::text) FROM generate_series(1, 20) i");
+
+        await first.ExpectAsync(0, "in force", "config", "set", "pgraft.compaction_threshold=5");
+        await first.ExpectAsync(0, "is a witness", "config", "set", "Pgraft.Election_Timeout=2s");
+        await first.ExpectAsync(0, "Unset", "config", "unset", "pgraft.batch_size");
+
+        await Poll.UntilAsync(
+            "the leader compacts", () => first.SqlAsync($"SELECT pgraft_kv_put('k', ''); {History}"),
+            answer => answer == "t\nt");
+        await Poll.UntilAsync(
+            "it has them for its next start",
+            () => File.ReadAllText($"{witness.Data}/cluster.conf")
+                == "pgraft.compaction_threshold = '5'\npgraft.election_timeout = '2s'\n");
+        Assert.DoesNotContain("batch_size", File.ReadAllText($"{witness.Data}/witness.conf"));
+        Assert.Contains("needs a restart", File.ReadAllText($"{witness.Data}/witness.log"));
+    }
+
+    [Theory]
+    [InlineData("pgraft.election_timeout = 100")]
+    [InlineData("pgraft.election_timeout")]
+    public async Task A_value_of_the_cluster_never_keeps_it_from_starting(string ofCluster)
+    {
+        var witness = await NewSiteAsync();
+        Directory.CreateDirectory(witness.Data);
+        File.WriteAllText($"{witness.Data}/cluster.conf", ofCluster);
+
+        // It ends once it has started.
+        File.WriteAllText(
+            $"{witness.Data}/witness.conf",
+            "pgraft.auth_enabled = on\npgraft.cluster_secret_file = gone");
+        await Command.GiveToServerUserAsync(witness.Root);
+
+        Assert.Contains(
+            "without the cluster's settings", await witness.ExpectAsync(1, "starting", "witness"));
+    }
+
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task It_stays_small_while_it_idles()
+    {
+        var (_, invitation) = await NewClusterAsync();
+        await JoinAsync(invitation);
+        var witness = await NewSiteAsync();
+        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        await IdlesSmallAsync(witness);
+
+        // The length of the measurement; nothing is waited for.
+        await Task.Delay(TimeSpan.FromSeconds(120), TestContext.Current.CancellationToken);
+
+        long resident = await ResidentBytesAsync(witness);
+        TestContext.Current.TestOutputHelper?.WriteLine($"resident: {resident / 1e6:F1} MB");
+        Assert.InRange(resident, 1, ResidentLimitBytes);
+    }
+
+    [Fact]
+    public void Only_pages_that_a_file_of_code_still_has_are_given_back()
+    {
+        string[] smaps =
+        [
+            "1000-2000 r--p 00000000 fe:00 7      /opt/my tools/pgraft", "Anonymous:     0 kB",
+            "2000-a000 r-xp 00001000 fe:00 7      /opt/my tools/pgraft", "Anonymous:     0 kB",
+            "a000-b000 r--p 00009000 fe:00 7      /opt/my tools/pgraft", "Anonymous:    40 kB",
+            "b000-c000 rw-p 0000a000 fe:00 7      /opt/my tools/pgraft", "Anonymous:     0 kB",
+            "c000-d000 r--p 00000000 fe:00 8      /etc/ld.so.cache", "Anonymous:     0 kB",
+            "d000-e000 r-xp 00000000 00:00 0 ", "Anonymous:     0 kB",
+        ];
+
+        Assert.Equal([(0x1000, 0x2000), (0x2000, 0xa000)], MappedFiles.Unchanged(smaps));
+    }
+
     [Theory]
     [InlineData("\uFEFFpgraft.prot = 7001 # Raft\r\n", "no setting pgraft.prot")]
     [InlineData("PGRAFT.PORT '70o1'", "\"70o1\" is not a number")]
@@ -83,4 +168,13 @@ public sealed class WitnessTests : ProgramTest
 
         Assert.Equal((0, ""), (result.Status, result.Output.Trim()));
     }
+
+    // .NET would not read a file that is locked.
+    private static async Task<long> ResidentBytesAsync(Site witness) =>
+        ServerProcesses.ResidentBytes(
+            int.Parse(await Command.RunAsync("cat", $"{witness.Data}/witness.pid"), null));
+
+    private static Task<long> IdlesSmallAsync(Site witness) => Poll.UntilAsync(
+        "the witness is small", () => ResidentBytesAsync(witness),
+        bytes => bytes < ResidentLimitBytes);
 }

@@ -1,6 +1,7 @@
 // pgraft config and restart. The leader carries a restart out, so it continues without the program.
 // Threading: one thread. Failure: CommandException with the server's words.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Witness;
 
 namespace PgRaft.Cli.Cluster;
 
@@ -47,6 +48,7 @@ internal sealed class Config(ClusterAccess cluster, Output output)
 
             session.Value($"{session.Schema}.pgraft_set_config($1, $2)", name, value);
             output.Step(value is null ? "Unset" : "Set", name);
+            WarnOfWitnesses(session, name.Trim().ToLowerInvariant());
         }
 
         return Show(session);
@@ -97,6 +99,21 @@ internal sealed class Config(ClusterAccess cluster, Output output)
         value is ['\'', .. var inner, '\''] && !inner.Replace("''", "").Contains('\'')
             ? inner.Replace("''", "'")
             : value;
+
+    // "pgraft restart" takes only servers.
+    private void WarnOfWitnesses(Session session, string setting)
+    {
+        if (!WitnessSettings.NeedsRestart(setting))
+        {
+            return;
+        }
+
+        foreach (var row in session.Rows("SELECT * FROM pgraft.cluster WHERE role = 'witness'"))
+        {
+            output.Step(
+                "Warning", $"node {row!["node_id"]} is a witness: restart it yourself for this");
+        }
+    }
 
     private ExitCode Show(Session session)
     {

@@ -25,13 +25,27 @@ internal sealed class Secrets(LocalServer server)
 
     private const int AuthorityYears = 30;
 
+    /// <summary>One that joins needs a certificate of the user's if pgraft cannot issue one.
+    /// </summary>
+    public static void Check(Member member, Enrollment enrollment)
+    {
+        if (enrollment.AuthorityKey is null
+            || (member.CertificateFile ?? member.KeyFile) is not null)
+        {
+            Check(member, enrollment.Authority);
+        }
+    }
+
     /// <summary>A certificate of the user's must be one that the other members accept.</summary>
     public static void Check(Member member, string authorities)
     {
         if (member.CertificateFile is not { } file || member.KeyFile is not { } keyFile)
         {
             throw new CommandException(
-                ExitCode.Usage, "with an authority of your own, this host needs its certificate",
+                ExitCode.Usage,
+                (member.CertificateFile ?? member.KeyFile) is null
+                    ? "with an authority of your own, this host needs its certificate"
+                    : "a certificate and its key are needed together",
                 $"Give --cert-file and --key-file, for {member.Address}.");
         }
 

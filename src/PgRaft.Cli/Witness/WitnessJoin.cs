@@ -15,6 +15,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         ["pgraft.data_dir", "pgraft.manage_replication", "pgraft.replication_conninfo"];
 
     private readonly WitnessService _service = new(witness);
+    private readonly WitnessSettings _settings = new(witness);
 
     public ExitCode Run(Endpoint contact, JoinToken token)
     {
@@ -27,7 +28,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
             Login = ReplicationLogin.Parse(enrollment.Passfile),
         };
         using var primary = Wait.Get(output, options.StallLimit, cluster.OpenPrimary);
-        var member = File.Exists(_service.SettingsFile)
+        var member = File.Exists(_settings.OwnFile)
             ? Resume()
             : Begin(contact, enrollment, primary);
         string log = _service.IsRunning
@@ -66,7 +67,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
 
     private Member Resume()
     {
-        var settings = _service.ReadSettings();
+        var settings = _settings.ReadOwn();
         int Number(string name) => int.Parse(settings[name], CultureInfo.InvariantCulture);
 
         var member = new Member(
@@ -80,28 +81,27 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         };
         return asked == member ? member : throw new CommandException(
             ExitCode.Refused, "this witness was set up with another address, port or zone",
-            $"Its settings are in {_service.SettingsFile}.");
+            $"Its settings are in {_settings.OwnFile}.");
     }
 
     private Member Begin(Endpoint contact, Enrollment enrollment, Session primary)
     {
         SetupLock.RequireFit(witness);
         var member = Member.Plan(options, options.Address ?? Network.AddressTowards(contact), 0);
-        if (enrollment.AuthorityKey is null || member.CertificateFile is not null)
-        {
-            Secrets.Check(member, enrollment.Authority);
-        }
-
+        Secrets.Check(member, enrollment);
         JoinPlan.RequireNewPlace(primary, member);
         member = member with { NodeId = Admission.ReserveNodeId(primary, 0) };
         File.Delete($"{witness.Home}/{Secrets.Certificate}");
         new Secrets(witness).Take(enrollment, member);
+        string[] shared =
+            enrollment.Settings.GetValueOrDefault("pgraft.shared_settings", "").Split(", ");
+        var isShared = enrollment.Settings.Where(s => WitnessSettings.Matters(s.Key))
+            .ToLookup(s => shared.Contains(s.Key));
+        _settings.KeepOfCluster(isShared[true].Select(s => (s.Key, s.Value)));
         var settings = member.Settings(witness, enrollment.Cluster, hasTls: true)
-            .Where(s => !OfServers.Contains(s.Key)).Concat(enrollment.Settings.Where(
-                s => s.Key is "pgraft.election_timeout" or "pgraft.heartbeat_interval"
-                    or "pgraft.compaction_threshold" or "pgraft.max_value_size"));
+            .Where(s => !OfServers.Contains(s.Key)).Concat(isShared[false]);
         Files.Write(
-            _service.SettingsFile,
+            _settings.OwnFile,
             string.Concat(settings.Select(s => ConfigText.Line(s.Key, s.Value))));
         return member;
     }

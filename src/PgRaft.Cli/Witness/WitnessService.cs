@@ -1,8 +1,8 @@
 // pgraft witness: the core that the worker hosts, as a process of its own and without a database.
 // Threading: the main thread writes the log, so that no thread of the core waits for that, and
-// reloads at SIGHUP. Failure: it ends with the reason, for its supervisor to start it again.
+// reloads at SIGHUP and when the cluster's settings change. Failure: it ends with the reason, for
+// its supervisor to start it again.
 using System.Collections.Concurrent;
-using System.Reflection;
 using System.Runtime.InteropServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
@@ -11,7 +11,6 @@ using PgRaft.Cli.Setup;
 using PgRaft.Core;
 using PgRaft.Server.Hosting;
 using PgRaft.Server.Logging;
-using PgRaft.Server.Settings;
 
 namespace PgRaft.Cli.Witness;
 
@@ -22,11 +21,17 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
     private static readonly TimeSpan StopLimit = TimeSpan.FromSeconds(5);
     private static readonly BlockingCollection<Action> Work = [];
 
+    // A start, an election and a new connection all write a line; after them it is idle again.
+    private static readonly TimeSpan Settled = TimeSpan.FromSeconds(3);
+
+    private readonly WitnessSettings _settings = new(witness);
+
+    private NodeHost? _host;
+    private (int ElectionMs, int HeartbeatMs) _timeouts;
+    private long _revision = -1;
     private string? _failure;
     private bool _isEnding;
     private int _dropped;
-
-    public string SettingsFile => $"{witness.Home}/witness.conf";
 
     public bool IsRunning
     {
@@ -39,12 +44,6 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
 
     private string PidFile => $"{witness.Home}/witness.pid";
 
-    public Dictionary<string, string> ReadSettings() => File.Exists(SettingsFile)
-        ? ConfigText.Parse(File.ReadAllText(SettingsFile), SettingsFile)
-        : throw new CommandException(
-            ExitCode.Failed, $"there is no \"{SettingsFile}\"",
-            "Check -D, or run \"pgraft join --witness\" first.");
-
     public ExitCode Run()
     {
         if (Owner.Assumed is { } owner)
@@ -52,7 +51,8 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
             Libc.Remain(owner);
         }
 
-        var options = ReadOptions();
+        var options = _settings.ReadOptions(Warn);
+        _timeouts = (options.Node.ElectionTimeoutMs, options.Node.HeartbeatIntervalMs);
         Environment.CurrentDirectory = witness.Home;
         using var pid = SetupLock.TryLock(PidFile)
             ?? throw new CommandException(ExitCode.Refused, "this witness runs already");
@@ -60,17 +60,23 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
         pid.Write(Encoding.ASCII.GetBytes($"{Environment.ProcessId}\n"));
         pid.Flush();
         InlineCompletions.Enable();
-        var host = new NodeHost(options, NodeHost.CreateRaftNode, this, this);
+        _host = new NodeHost(options, NodeHost.CreateRaftNode, this, this);
         using var terminate = On(PosixSignal.SIGTERM, () => _isEnding = true);
         using var interrupt = On(PosixSignal.SIGINT, () => _isEnding = true);
-        using var reload = On(PosixSignal.SIGHUP, () => Reload(host));
-        _ = Task.Run(host.StartAsync);
+        using var reload = On(PosixSignal.SIGHUP, () => Attempt(Reload));
+        _ = Task.Run(_host.StartAsync);
         while (!_isEnding)
         {
-            Work.Take()();
+            if (!Work.TryTake(out var next, Settled))
+            {
+                MappedFiles.GiveBack();
+                next = Work.Take();
+            }
+
+            next();
         }
 
-        Task.Run(host.StopAsync).Wait(StopLimit);
+        Task.Run(_host.StopAsync).Wait(StopLimit);
         Array.ForEach([.. Work], left => left());
         return _failure is null
             ? ExitCode.Done
@@ -82,6 +88,12 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
         if (status is { State: WorkerState.Error, ErrorText: var reason })
         {
             Work.Add(() => (_failure, _isEnding) = (reason, true));
+        }
+
+        if (_host?.StateMachine.Failover?.Settings.Revision is { } revision
+            && Interlocked.Exchange(ref _revision, revision) != revision)
+        {
+            Work.Add(FollowCluster);
         }
     }
 
@@ -112,28 +124,38 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
             Work.Add(action);
         });
 
-    private void Reload(NodeHost host)
+    private void FollowCluster() => Attempt(() =>
+    {
+        if (_settings.KeepOfCluster(
+            _host!.StateMachine.Failover!.Settings.All.Select(s => (s.Name, s.Value))))
+        {
+            Write(LogLevel.Information, 10, "witness", "cluster.conf has the cluster's settings");
+            Reload();
+        }
+    });
+
+    private void Reload()
+    {
+        var options = _settings.ReadOptions(Warn);
+        _host!.Reload(options);
+        if ((options.Node.ElectionTimeoutMs, options.Node.HeartbeatIntervalMs) != _timeouts)
+        {
+            Warn("its new election timeout or heartbeat interval needs a restart");
+        }
+    }
+
+    private void Attempt(Action change)
     {
         try
         {
-            host.Reload(ReadOptions());
+            change();
         }
         catch (Exception e) when (e is CommandException or IOException or PgraftException
             or UnauthorizedAccessException)
         {
-            Write(LogLevel.Warning, 3, "witness", $"the old settings stay: {e.Message}");
+            Warn($"the old settings stay: {e.Message}");
         }
     }
 
-    private HostOptions ReadOptions()
-    {
-        var settings = new NodeSettings(ReadSettings());
-        string version = typeof(WitnessService).Assembly
-            .GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
-        var options = settings.ToOptions(witness.RaftDirectory, version) with { IsWitness = true };
-        return settings.Unused.FirstOrDefault() is { } name
-            ? throw new CommandException(
-                ExitCode.Failed, $"a witness has no setting {name}", $"Correct {SettingsFile}.")
-            : options;
-    }
+    private void Warn(string text) => Write(LogLevel.Warning, 3, "witness", text);
 }
