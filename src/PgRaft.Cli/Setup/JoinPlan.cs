@@ -147,12 +147,7 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             p => p == running
                 || (Network.CanBind(own, p) && Network.CanBind(IPAddress.Loopback, p)));
         var member = Member.Plan(options, address, port);
-        if (enrollment.AuthorityKey is null
-            || (member.CertificateFile ?? member.KeyFile) is not null)
-        {
-            Secrets.Check(member, enrollment.Authority);
-        }
-
+        Secrets.Check(member, enrollment);
         return member;
     }
 }
