@@ -109,7 +109,8 @@ public sealed class BackupPageTests
         ]),
         ("## Everything is lost", [Lose(2)]),
         ("**2. Restore the newest backup", [Waits(1)]),
-        ("**4. Add the others", [Restore(2), Waits(2)]),
+        ("**4. Add the others",
+            [Restore(2), Waits(2), Shows(1, "SELECT pg_is_in_recovery()", "f")]),
         ("On every host, while all servers are stopped",
         [
             Shows(2, Row, "of all|recovered"),
