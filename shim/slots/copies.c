@@ -36,6 +36,9 @@ static MemoryContext message_memory = NULL;
 static PgraftSlotsHead head;
 static Original *originals;
 
+/* The copies fit the WAL up to here. */
+static XLogRecPtr streamed_lsn = InvalidXLogRecPtr;
+
 static bool is_retried = false;
 static int64 retry_ms = 0;
 static PgraftSlotList here;
@@ -48,11 +51,27 @@ refuse_message(void)
 			 errmsg("pgraft: the primary has sent an invalid list of replication slots")));
 }
 
+static XLogRecPtr
+end_of_stream(void)
+{
+	return streamed_lsn;
+}
+
+/* Before PostgreSQL's own callback, which lets the startup process continue. */
+static void
+at_exit(int code, Datum arg)
+{
+	pgraft_mark_end_of_stream(end_of_stream);
+}
+
 static void
 forget_message(void)
 {
 	if (message_memory == NULL)
+	{
 		message_memory = AllocSetContextCreate(TopMemoryContext, "pgraft slots", ALLOCSET_SMALL_SIZES);
+		before_shmem_exit(at_exit, (Datum) 0);
+	}
 	MemoryContextReset(message_memory);
 	memset(&head, 0, sizeof(head));
 }
@@ -227,7 +246,7 @@ create_copy(const Original *original)
 	pgraft_create_ephemeral_slot(NameStr(wanted->name));
 	set_data(wanted);
 	write_snapshot(original);
-	pgraft_write_mark(NameStr(wanted->name), (PgraftSlotMark) {0, original->entry.fork_lsn});
+	pgraft_write_mark(NameStr(wanted->name), (PgraftSlotMark) {.fork_lsn = original->entry.fork_lsn});
 	ReplicationSlotPersist();
 	ReplicationSlotsComputeRequiredXmin(false);
 	ReplicationSlotRelease();
@@ -274,9 +293,10 @@ keep(const Original *original)
 		tell_obstacle(name, "This server has a slot of its own with that name.");
 	else if (!slot->is_active && !is_stale(&slot->data, original))
 	{
-		if (!is_marked || mark.timeline != 0 || mark.fork_lsn != original->entry.fork_lsn)
-			pgraft_write_mark(name, (PgraftSlotMark) {0, original->entry.fork_lsn});
 		update_copy(&slot->data, original);
+		if (!is_marked || mark.timeline != 0 || mark.streamed_lsn != 0 ||
+			mark.fork_lsn != original->entry.fork_lsn)
+			pgraft_write_mark(name, (PgraftSlotMark) {.fork_lsn = original->entry.fork_lsn});
 	}
 }
 
@@ -344,11 +364,8 @@ note_wal(const char *message, int size)
 		forget_message();
 		follow_message();
 	}
-	if (head.count == 0)
-		return;
 	memcpy(&start, message + 1, sizeof(start));
-	pg_atomic_write_u64(&pgraft_shared()->gate.standbys.streamed_lsn,
-						Max(head.flushed_lsn, pg_ntoh64(start) + size - WAL_HEAD_BYTES));
+	streamed_lsn = Max(streamed_lsn, pg_ntoh64(start) + size - WAL_HEAD_BYTES);
 }
 
 /*
@@ -362,7 +379,7 @@ pgraft_receive_slots(const char *message, int size)
 	{
 		take_message(message, size);
 		follow_message();
-		pg_atomic_write_u64(&pgraft_shared()->gate.standbys.streamed_lsn, head.flushed_lsn);
+		streamed_lsn = head.flushed_lsn;
 		return true;
 	}
 	if (size >= WAL_HEAD_BYTES && message[0] == 'w')

@@ -7,6 +7,9 @@
  * Decoding begins at restart_lsn with a snapshot that PostgreSQL has saved there.  Without
  * that file it would build one from later WAL, and silently skip the transactions before.
  *
+ * WAL from an archive comes without the slots, and may remove rows that a copy needs.  From 16
+ * on replay notices that.  Before, the mark says where the stream has ended.
+ *
  * Threading: any process; a file is replaced as a whole.
  *
  * On failure: an error.
@@ -21,6 +24,7 @@
 
 #define MARK "pg_replslot/%s/pgraft"
 #define MARK_TEXT "timeline %u fork %X/%X\n"
+#define MARK_STREAMED "streamed %X/%X\n"
 #define SNAPSHOT "pg_logical/snapshots/%X-%X.snap"
 #define MAPPINGS "pg_logical/mappings"
 
@@ -38,7 +42,7 @@ append_file(StringInfo to, const char *path)
 	ssize_t		size;
 	int			fd = open(path, O_RDONLY | O_CLOEXEC);
 
-	if (fd < 0 && errno == ENOENT)
+	if (fd < 0 && (errno == ENOENT || errno == ENOTDIR))
 		return false;
 	if (fd < 0)
 		fail("open", path);
@@ -71,6 +75,7 @@ pgraft_read_mark(const char *slot, PgraftSlotMark *mark)
 {
 	char	   *path = psprintf(MARK, slot);
 	StringInfoData text;
+	const char *line;
 	uint32		high;
 	uint32		low;
 
@@ -84,6 +89,8 @@ pgraft_read_mark(const char *slot, PgraftSlotMark *mark)
 		mark->fork_lsn = (uint64) high << 32 | low;
 	else
 		mark->timeline = 0;
+	if ((line = strchr(text.data, '\n')) != NULL && sscanf(line + 1, MARK_STREAMED, &high, &low) == 2)
+		mark->streamed_lsn = (uint64) high << 32 | low;
 	return true;
 }
 
@@ -92,8 +99,46 @@ pgraft_write_mark(const char *slot, PgraftSlotMark mark)
 {
 	char	   *text = psprintf(MARK_TEXT, mark.timeline, LSN_FORMAT_ARGS(mark.fork_lsn));
 
+	if (mark.streamed_lsn != 0)
+		text = psprintf("%s" MARK_STREAMED, text, LSN_FORMAT_ARGS(mark.streamed_lsn));
 	replace_file(psprintf(MARK, slot), text, strlen(text));
 	pg_atomic_fetch_add_u32(&pgraft_shared()->gate.standbys.slot_marks, 1);
+}
+
+bool
+pgraft_fears_archive(void)
+{
+	return !PGRAFT_REPLAY_CHECKS_SLOTS && wal_level >= WAL_LEVEL_LOGICAL &&
+		recoveryRestoreCommand != NULL && *recoveryRestoreCommand != '\0';
+}
+
+/*
+ * Before a standby may turn to its archive: when its WAL receiver ends, and when it starts.
+ * The end is only looked for if a mark lacks it.
+ */
+void
+pgraft_mark_end_of_stream(XLogRecPtr (*find_end) (void))
+{
+	XLogRecPtr	end = InvalidXLogRecPtr;
+	DIR		   *directory;
+	struct dirent *entry;
+
+	if (!pgraft_fears_archive())
+		return;
+	directory = AllocateDir("pg_replslot");
+	while ((entry = ReadDir(directory, "pg_replslot")) != NULL)
+	{
+		PgraftSlotMark mark;
+
+		if (strchr(entry->d_name, '.') != NULL || !pgraft_read_mark(entry->d_name, &mark) ||
+			mark.streamed_lsn != 0)
+			continue;
+		if (end == InvalidXLogRecPtr)
+			end = find_end();
+		mark.streamed_lsn = Max(end, 1);
+		pgraft_write_mark(entry->d_name, mark);
+	}
+	FreeDir(directory);
 }
 
 /* Nothing for a new slot, which needs none. */

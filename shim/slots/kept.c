@@ -22,7 +22,6 @@ pgraft_slots_init(PgraftStandbys *standbys)
 {
 	pg_atomic_init_u32(&standbys->slot_moves, 0);
 	pg_atomic_init_u32(&standbys->slot_marks, 0);
-	pg_atomic_init_u64(&standbys->streamed_lsn, 0);
 }
 
 bool

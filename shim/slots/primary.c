@@ -25,29 +25,10 @@
 
 #define START_OVER "Drop the slot if it exists, create it, and copy the consumer's data again."
 
-/* Where a timeline begins; *parent is the one before. */
-static XLogRecPtr
-fork_of(TimeLineID timeline, TimeLineID *parent)
-{
-	List	   *history = readTimeLineHistory(timeline);
-
-	*parent = list_length(history) > 1 ? ((TimeLineHistoryEntry *) lsecond(history))->tli : 0;
-	return ((TimeLineHistoryEntry *) linitial(history))->begin;
-}
-
-/* WAL from an archive comes without the slots, and may remove rows that they need. */
-static bool
-may_lack_rows(XLogRecPtr fork_lsn)
-{
-	return !PGRAFT_REPLAY_CHECKS_SLOTS && recoveryRestoreCommand != NULL && *recoveryRestoreCommand != '\0' &&
-		fork_lsn > pg_atomic_read_u64(&pgraft_shared()->gate.standbys.streamed_lsn);
-}
-
 static void
 take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLineID timeline)
 {
-	TimeLineID	parent;
-	XLogRecPtr	fork_lsn = fork_of(timeline, &parent);
+	XLogRecPtr	fork_lsn = ((TimeLineHistoryEntry *) linitial(readTimeLineHistory(timeline)))->begin;
 	const char *loss = NULL;
 
 	/* No copy, and used on this timeline already: it was without "failover" for a while. */
@@ -55,7 +36,7 @@ take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLi
 		fork_lsn = mark.fork_lsn = InvalidXLogRecPtr;
 	else if (data->confirmed_flush > fork_lsn)
 		loss = "Its consumer has received WAL that the failover has lost.";
-	else if (mark.timeline != parent && may_lack_rows(fork_lsn))
+	else if (pgraft_fears_archive() && fork_lsn > mark.streamed_lsn)
 		loss = "This server may have replayed WAL from the archive that removes rows which the slot needs.";
 	if (loss != NULL)
 	{
@@ -67,7 +48,7 @@ take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLi
 	}
 	if (mark.fork_lsn != 0)
 		fork_lsn = Min(fork_lsn, mark.fork_lsn);
-	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {timeline, fork_lsn});
+	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {.timeline = timeline, .fork_lsn = fork_lsn});
 }
 
 /* After a promotion without management, a copy has simply been used. */
@@ -82,7 +63,7 @@ mark_slot(const ReplicationSlotPersistentData *data, TimeLineID timeline)
 	if (is_marked && PGRAFT_IS_LOGICAL(data) && pgraft_slots_are_managed())
 		take_over(data, mark, timeline);
 	else
-		pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {timeline, 0});
+		pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {.timeline = timeline});
 }
 
 /* An error would end the worker.  One for a slot that was just dropped is not worth a line. */
@@ -166,7 +147,7 @@ pgraft_check_consumer(XLogRecPtr start_lsn)
 				 errdetail("It asks for WAL from %X/%X, but the former primary's WAL was kept only up to %X/%X.",
 						   LSN_FORMAT_ARGS(start_lsn), LSN_FORMAT_ARGS(mark.fork_lsn)),
 				 errhint(START_OVER)));
-	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {mark.timeline, 0});
+	pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {.timeline = mark.timeline});
 	written = LogStandbySnapshot();
 	XLogFlush(written);
 	return written;

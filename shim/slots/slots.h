@@ -79,10 +79,13 @@ typedef struct PgraftSlotMark
 {
 	TimeLineID	timeline;		/* of this server as the primary; 0 = it is a copy */
 	XLogRecPtr	fork_lsn;		/* of a failover since its consumer last connected */
+	XLogRecPtr	streamed_lsn;	/* later WAL may be from an archive; 0 = none is */
 } PgraftSlotMark;
 
 extern bool pgraft_read_mark(const char *slot, PgraftSlotMark *mark);
 extern void pgraft_write_mark(const char *slot, PgraftSlotMark mark);
+extern bool pgraft_fears_archive(void);
+extern void pgraft_mark_end_of_stream(XLogRecPtr (*find_end) (void));
 extern void pgraft_append_snapshot(StringInfo message, XLogRecPtr lsn);
 extern void pgraft_write_snapshot(XLogRecPtr lsn, const char *bytes, size_t size);
 extern void pgraft_remove_snapshot(XLogRecPtr lsn);

@@ -167,21 +167,29 @@ public sealed class SlotTests : ServerTest
         await HaveSlotsAsync([primary], "one two");
     }
 
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_slot_survives_a_power_failure_after_which_the_primary_stays_down()
+    {
+        var (cluster, _, _) = await StartWithArchiveAsync("'sync'");
+        var primary = await SwitchOverAsync(cluster, 2);
+        await InsertAsync(primary, 1);
+        await cluster.FollowedAsync(primary);
+
+        await Task.WhenAll(cluster.Servers.Servers.Select(s => s.KillAsync()));
+        await Task.WhenAll(cluster.Servers[1].StartAsync(), cluster.Servers[3].StartAsync());
+
+        var next = await cluster.PrimaryAsync(Rejoin);
+        Assert.Equal("1", await next.ScalarAsync<string>(Changes));
+    }
+
     // Before 16, replay does not notice that it removes rows which a copy needs.
     [Fact]
     [Trait("Category", "slow")]
     public async Task A_copy_that_missed_a_vacuum_in_the_archive_gives_an_error_and_no_changes()
     {
-        string archive = await TestRun.NewDirectoryAsync("archive");
-        var (cluster, primary) = await StartAsync("'async', max_lag => 1000000000", s =>
-        {
-            s.Settings["wal_level"] = "logical";
-            s.Settings["archive_mode"] = "on";
-            s.Settings["archive_command"] = $"'cp %p {archive}/t && mv {archive}/t {archive}/%f'";
-            s.Settings["restore_command"] = $"'cp {archive}/%f %p'";
-        });
-        await Consumers.CreateSlotAsync(primary, "cdc");
-        await HaveSlotsAsync(cluster.Servers.Servers, "cdc");
+        var (cluster, primary, archive) =
+            await StartWithArchiveAsync("'async', max_lag => 1000000000");
         await using var frozen = await FreezeSendersAsync(primary, "[23]");
         await InsertAsync(primary, 1);
         await primary.ExecuteAsync("ALTER TABLE load RENAME number TO other");
@@ -312,6 +320,22 @@ public sealed class SlotTests : ServerTest
         Keep(cluster.Servers);
         await cluster.Servers[1].ExecuteAsync($"SELECT pgraft_configure_failover({rules})");
         return (cluster, cluster.Servers[1]);
+    }
+
+    private async Task<(ManagedCluster, TestServer, string Archive)> StartWithArchiveAsync(
+        string rules)
+    {
+        string archive = await TestRun.NewDirectoryAsync("archive");
+        var (cluster, primary) = await StartAsync(rules, s =>
+        {
+            s.Settings["wal_level"] = "logical";
+            s.Settings["archive_mode"] = "on";
+            s.Settings["archive_command"] = $"'cp %p {archive}/$$ && mv {archive}/$$ {archive}/%f'";
+            s.Settings["restore_command"] = $"'cp {archive}/%f %p'";
+        });
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await HaveSlotsAsync(cluster.Servers.Servers, "cdc");
+        return (cluster, primary, archive);
     }
 
     private async Task<Consumers> ConsumersAsync(ManagedCluster cluster)

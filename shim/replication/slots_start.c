@@ -1,0 +1,55 @@
+/*
+ * slots_start.c
+ *	  Notes in the slots' marks how much WAL a standby has when it starts.
+ *
+ * Why: more may come from the archive, which a copy may not fit (slots/files.c).  After a
+ * crash the WAL receiver has not said where its stream ended.
+ *
+ * Threading: the postmaster, while it has no children.
+ *
+ * On failure: WAL that cannot be read has ended; a mark that cannot be written stops the start.
+ */
+#include "replication/replication.h"
+
+#include <unistd.h>
+
+#include "access/timeline.h"
+#include "common/controldata_utils.h"
+#include "slots/slots.h"
+
+/* On the newest timeline of which pg_wal has a record. */
+static XLogRecPtr
+find_end(void)
+{
+	bool		is_crc_right;
+	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
+	bool		has_replayed = control->minRecoveryPoint > control->checkPoint;
+	XLogRecPtr	known = has_replayed ? control->minRecoveryPoint : control->checkPoint;
+	TimeLineID	reached = has_replayed ? control->minRecoveryPointTLI : control->checkPointCopy.ThisTimeLineID;
+	TimeLineID	newest;
+	ListCell   *cell;
+
+	if (!is_crc_right)
+		return InvalidXLogRecPtr;
+	newest = findNewestTimeLine(reached);
+	foreach(cell, newest == reached ? NIL : readTimeLineHistory(newest))
+	{
+		TimeLineHistoryEntry *entry = lfirst(cell);
+		XLogRecPtr	end;
+
+		if (entry->tli > reached && entry->begin >= known &&
+			(end = pgraft_find_end_of_wal(entry->begin, entry->tli)) > entry->begin)
+			return end;
+	}
+	return pgraft_find_end_of_wal(known, reached);
+}
+
+/*
+ * With new shared memory.
+ */
+void
+pgraft_note_start_in_slots(void)
+{
+	if (IsPostmasterEnvironment && access("standby.signal", F_OK) == 0)
+		pgraft_mark_end_of_stream(find_end);
+}
