@@ -54,6 +54,7 @@ startup_shmem(void)
 	{
 		pgraft_gate_init(&pgraft_shared()->gate);
 		pgraft_role_init(&pgraft_shared()->gate);
+		pgraft_note_start_in_slots();
 	}
 }
 

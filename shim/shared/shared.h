@@ -61,7 +61,6 @@ typedef struct PgraftStandbys
 	pg_atomic_uint32 is_awaited;	/* somebody sleeps on that */
 	pg_atomic_uint32 slot_moves;	/* counts changes of the kept slots */
 	pg_atomic_uint32 slot_marks;	/* and of their marks */
-	pg_atomic_uint64 streamed_lsn;	/* end of the WAL that came with the slots */
 } PgraftStandbys;
 
 /*
