@@ -27,6 +27,22 @@ public sealed class InputTests
         Assert.Contains("unit", Assert.Throws<CommandException>(() => Duration.Parse(text)).Hint);
 
     [Theory]
+    [InlineData("64MB", 64 << 20)]
+    [InlineData(" 64 m ", 64 << 20)]
+    [InlineData("1,5\u00a0GiB", 3 << 29)]
+    [InlineData("9000 bytes", 9000)]
+    public void A_size_is_read(string text, long bytes) =>
+        Assert.Equal((bytes, bytes), (Size.Parse(text), Size.Parse(Size.Exactly(bytes))));
+
+    [Theory]
+    [InlineData("64")]
+    [InlineData("1,500 kB")]
+    [InlineData("-1MB")]
+    [InlineData("64 Mbit")]
+    public void A_size_that_could_mean_something_else_is_refused(string text) =>
+        Assert.Contains("unit", Assert.Throws<CommandException>(() => Size.Parse(text)).Hint);
+
+    [Theory]
     [InlineData(" DB1.Example.com. ", "db1.example.com:5432")]
     [InlineData("10.0.1.11:5433", "10.0.1.11:5433")]
     [InlineData("2001:DB8:0::1", "[2001:db8::1]:5432")]

@@ -79,7 +79,8 @@ public sealed class WitnessTests : ProgramTest
         await first.ExpectAsync(0, "Unset", "config", "unset", "pgraft.batch_size");
 
         await Poll.UntilAsync(
-            "the leader compacts", () => first.SqlAsync($"SELECT pgraft_kv_put('k', ''); {History}"),
+            "the leader compacts",
+            () => first.SqlAsync($"SELECT pgraft_kv_put('k', ''); {History}"),
             answer => answer == "t\nt");
         await Poll.UntilAsync(
             "it has them for its next start",

@@ -29,15 +29,23 @@ internal sealed class Config(ClusterAccess cluster, Output output)
 
     public ExitCode Change((string Name, string? Value)[] changes)
     {
+        var rules = Rules.Of(changes);
+        var settings = changes.Where(c => !Rules.Has(c.Name)).ToArray();
         using var session = cluster.OpenForOrder();
-        if (!session.IsTrue("current_setting('is_superuser')::boolean"))
+        if (settings.Length > 0 && !session.IsTrue("current_setting('is_superuser')::boolean"))
         {
             throw new CommandException(
                 ExitCode.Refused, "only a superuser may change the cluster's settings",
                 "Run this on a host whose server is up and hears the leader, or set PGUSER.");
         }
 
-        foreach (var (name, value) in changes)
+        if (rules != Rules.None)
+        {
+            rules.Apply(session);
+            output.Step("Set", "the rules of failover");
+        }
+
+        foreach (var (name, value) in settings)
         {
             if (value is null
                 && !session.IsTrue("lower($1) IN (SELECT name FROM pgraft.config)", name))
@@ -119,10 +127,12 @@ internal sealed class Config(ClusterAccess cluster, Output output)
     {
         var settings = session.Rows("SELECT * FROM pgraft.config");
         var servers = session.Rows("SELECT * FROM pgraft.config_status ORDER BY node_id");
+        var rules = Rules.Read(session);
         string?[] states = [.. servers.Select(s => (string?)s!["state"])];
         output.Result(
-            new JsonObject { ["settings"] = settings, ["servers"] = servers },
-            (settings.Count == 0 ? "Nothing is set for the cluster." : TextTable.Of(
+            new JsonObject { ["settings"] = settings, ["servers"] = servers, ["rules"] = rules },
+            $"{Rules.TextOf(rules)}\n\n"
+            + (settings.Count == 0 ? "Nothing is set for the cluster." : TextTable.Of(
                 settings, ("NAME", s => s["name"]), ("VALUE", s => s["value"])))
             + "\n\n" + TextTable.Of(
                 servers, ("NODE", s => s["node_id"]), ("STATE", s => s["state"]),

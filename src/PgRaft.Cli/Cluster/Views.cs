@@ -15,6 +15,23 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         FROM pgraft.settings_check WHERE severity IS NOT NULL
         """;
 
+    // A reload only logs these, and the next start has them. A value that waits for a restart
+    // "could not be applied" too. Only a superuser may read the files.
+    private const string FileErrors = """
+        SELECT $1::integer AS node_id, 'critical' AS severity, name,
+            format('line %s of %s: %s', line, file, error) AS finding,
+            'Correct it before the next start, and reload. The log has the cause.' AS advice
+        FROM (
+            SELECT coalesce(f.name, 'configuration'), f.sourcefile, f.sourceline, f.error
+            FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
+            WHERE s.context IS DISTINCT FROM 'postmaster'
+            UNION ALL
+            SELECT 'pg_hba.conf', coalesce(to_json(r) ->> 'file_name', current_setting('hba_file')),
+                line_number, error
+            FROM pg_hba_file_rules r) e (name, file, line, error)
+        WHERE error IS NOT NULL
+        """;
+
     public ExitCode Check()
     {
         using var session = cluster.Open();
@@ -82,7 +99,11 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                     && cluster.Login is { } login ? login.Open(address, Session.Patient)
                 : throw new CommandException(
                     ExitCode.Unavailable, "no way to log in there is known");
-            return (other ?? asked).Rows(Findings, id).Select(row => row!.DeepClone());
+            var session = other ?? asked;
+            string query = session.IsTrue("current_setting('is_superuser')::boolean")
+                ? $"{Findings} UNION ALL {FileErrors}"
+                : Findings;
+            return session.Rows(query, id).Select(row => row!.DeepClone());
         }
         catch (CommandException e)
         {

@@ -1,0 +1,56 @@
+// The rules of failover as "pgraft config" takes and shows them. No setting of PostgreSQL has one
+// of their names. They change in one call, because one may be valid only with another.
+// Threading: one thread. Failure: CommandException; for a mistyped one before anything is changed.
+using System.Globalization;
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Cluster;
+
+/// <summary>The arguments of pgraft_configure_failover; null = it stays.</summary>
+internal sealed record Rules(string? Mode, int? Standbys, string? FailoverAfter, long? MaxLagBytes)
+{
+    public static readonly Rules None = new(null, null, null, null);
+
+    public static bool Has(string name) =>
+        Plain(name) is "mode" or "standbys" or "failover_after" or "max_lag";
+
+    public static Rules Of(IEnumerable<(string Name, string? Value)> changes) =>
+        changes.Where(c => Has(c.Name)).Aggregate(None, (rules, c) => rules.With(c.Name, c.Value));
+
+    public static JsonObject Read(Session session) => session.Row("""
+        SELECT mode, standbys, standbys_automatic, max_lag_bytes,
+            extract(epoch FROM failover_after)::float8 AS failover_after_seconds
+        FROM pgraft.failover
+        """);
+
+    public static string TextOf(JsonObject rules) => $"Rules: mode={rules["mode"]} "
+        + $"standbys={((bool?)rules["standbys_automatic"] == true ? "auto" : rules["standbys"])} "
+        + $"failover_after={rules["failover_after_seconds"]}s "
+        + $"max_lag={Size.Exactly((long)rules["max_lag_bytes"]!)}";
+
+    public void Apply(Session session) => session.Value(
+        $"{session.Schema}.pgraft_configure_failover($1, $2::integer, $3::interval, $4::bigint)",
+        Mode, Standbys, FailoverAfter, MaxLagBytes);
+
+    private static string Plain(string name) =>
+        name.Trim().ToLowerInvariant().Replace('-', '_').Replace("pgraft.", "");
+
+    private static int ParseStandbys(string text) =>
+        text.Trim().ToLowerInvariant() is "auto" or "automatic" ? 0
+        : int.TryParse(text, CultureInfo.InvariantCulture, out int number) && number > 0 ? number
+        : throw new CommandException(
+            ExitCode.Usage, $"\"{text}\" is not a number of standbys",
+            "Give 1 or more, or auto to follow the members. With mode=async none is waited for.");
+
+    private Rules With(string name, string? value) => (Plain(name), value) switch
+    {
+        (_, null) => throw new CommandException(
+            ExitCode.Usage, $"{name} is a rule of failover, and always has a value",
+            "Give it another with \"pgraft config set\"."),
+        ("mode", _) => this with { Mode = value },
+        ("standbys", _) => this with { Standbys = ParseStandbys(value) },
+        ("max_lag", _) => this with { MaxLagBytes = Size.Parse(value) },
+        _ => this with { FailoverAfter = Duration.ToSql(Duration.Parse(value)) },
+    };
+}
