@@ -294,7 +294,9 @@ advice_to_follow(const Libpq *libpq, int32 node_id, const char *error)
 	if (!libpq->is_answered)
 		return psprintf("On node %d, check \"listen_addresses\", \"pgraft.replication_address\" and the firewall.",
 						node_id);
-	if (strstr(error, "password") != NULL && strstr(error, "pg_hba.conf") == NULL)
+	/* After a wrong password libpq may try again without TLS, which pg_hba.conf refuses. */
+	if (strstr(error, "password authentication failed") != NULL ||
+		(strstr(error, "password") != NULL && strstr(error, "pg_hba.conf") == NULL))
 		return "The password file in \"pgraft.replication_conninfo\" must exist on this server, have mode 0600, and contain the role's password.";
 	return psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
 					node_id);
