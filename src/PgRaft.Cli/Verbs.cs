@@ -130,7 +130,8 @@ internal sealed class Verbs(Output output)
                 Verb(
                     "set", "Check settings, and apply them on all servers.", [Changes],
                     g => Settings(g).Change(Config.ParseChanges(g.GetRequiredValue(Changes))),
-                    "config set work_mem=64MB max_connections=300"),
+                    "config set work_mem=64MB max_connections=300",
+                    "config set mode=strict standbys=auto failover_after=3s max_lag=64MB"),
                 Verb(
                     "unset", "Let each server go by its postgresql.conf again.", [Names],
                     g => Settings(g).Change(
