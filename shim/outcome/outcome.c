@@ -89,7 +89,7 @@ refuse_if_overwritten(const PgraftToken *token, List *history)
 	XLogRecPtr	last_of_segment = (token->lsn - 1) | (wal_segment_size - 1);
 	uint64		mark;
 
-	if (pgraft_read_mark(token->lsn, tliOfPointInHistory(last_of_segment, history), &mark) &&
+	if (pgraft_read_token_mark(token->lsn, tliOfPointInHistory(last_of_segment, history), &mark) &&
 		mark != token->mark)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

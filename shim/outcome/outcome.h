@@ -24,7 +24,7 @@ typedef struct PgraftToken
 } PgraftToken;
 
 extern void pgraft_parse_token(const char *text, PgraftToken *token);
-extern bool pgraft_read_mark(XLogRecPtr lsn, TimeLineID file_timeline, uint64 *mark);
+extern bool pgraft_read_token_mark(XLogRecPtr lsn, TimeLineID file_timeline, uint64 *mark);
 extern void pgraft_require_managed(const char *function);
 
 #endif							/* PGRAFT_OUTCOME_H */

@@ -102,7 +102,7 @@ pgraft_parse_token(const char *text, PgraftToken *token)
  * The eight bytes of WAL before a position; false if this server does not have them any more.
  */
 bool
-pgraft_read_mark(XLogRecPtr lsn, TimeLineID file_timeline, uint64 *mark)
+pgraft_read_token_mark(XLogRecPtr lsn, TimeLineID file_timeline, uint64 *mark)
 {
 	XLogRecPtr	at = lsn - sizeof(*mark);
 	XLogSegNo	segment = at / wal_segment_size;
@@ -185,6 +185,6 @@ pgraft_commit_token(PG_FUNCTION_ARGS)
 	token.xid = U64FromFullTransactionId(GetTopFullTransactionId());
 	do
 		token.lsn = write_record();
-	while (!pgraft_read_mark(token.lsn, pgraft_timeline(), &token.mark));
+	while (!pgraft_read_token_mark(token.lsn, pgraft_timeline(), &token.mark));
 	PG_RETURN_TEXT_P(cstring_to_text(format_token(&token)));
 }
