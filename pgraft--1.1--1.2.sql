@@ -80,6 +80,15 @@ CREATE OR REPLACE FUNCTION pgraft_add_node(node_id integer, address text, port i
 	RETURNS boolean
 	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
 
+-- A server that follows the primary, and is no member.  pgraft_remove_node removes it.
+
+CREATE FUNCTION pgraft_add_replica(node_id integer) RETURNS boolean
+	AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft_add_replica(integer) IS
+	'lets the server with this node id follow as a read replica';
+REVOKE ALL ON FUNCTION pgraft_add_replica(integer) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft_add_replica(integer) TO pgraft_admin;
+
 -- Two views lead to other functions now.  They go to whoever had the old ones.
 
 DO $$

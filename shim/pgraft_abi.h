@@ -302,7 +302,8 @@ typedef struct PgraftOrder
 	int32_t		standby_count;
 	int32_t		standbys[PGRAFT_MAX_STANDBYS];	/* node ids */
 	int32_t		member_count;	/* whose slots are kept */
-	int32_t		members[PGRAFT_MAX_STANDBYS];	/* node ids */
+	int32_t		members[PGRAFT_MAX_STANDBYS];	/* node ids; in SET_ROLE those of
+												 * read replicas are negative */
 	char		conninfo[PGRAFT_CONNINFO_BYTES];	/* of the primary to follow */
 } PgraftOrder;
 
@@ -458,7 +459,8 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_CONFIG = 54,
 	PGRAFT_REQ_CONFIG_STATUS = 55,
 	PGRAFT_REQ_BEGIN_RESTART = 56,
-	PGRAFT_REQ_RESTART = 57
+	PGRAFT_REQ_RESTART = 57,
+	PGRAFT_REQ_ADD_REPLICA = 58
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

@@ -80,6 +80,9 @@ pgraft_may_show_unconfirmed(void)
 /* Among the options of a member that follows, before its token. */
 #define PGRAFT_TOKEN_OPTION "-c pgraft_member.token="
 
+/* Among the options of a read replica that asks a standby for its WAL. */
+#define PGRAFT_FED_OPTION "-c pgraft_member.fed=1"
+
 extern void pgraft_standbys_init(PgraftStandbys *standbys);
 extern bool pgraft_admit_copy(const struct Port *port);
 extern void pgraft_admit_standby(const char *application_name, const char *options);
@@ -94,6 +97,6 @@ extern bool pgraft_set_quorum(int needed, const int32 *node_ids, int count);
 
 extern void pgraft_make_slot(int32 node_id, bool may_evict);
 extern void pgraft_drop_slots(const PgraftOrder *order);
-extern void pgraft_drop_slots_left(void);
+extern void pgraft_tend_member_slots(XLogRecPtr oldest);
 
 #endif							/* PGRAFT_GATE_H */

@@ -8,6 +8,9 @@
  * member connects.  A slot goes when the member has left the cluster or this server is
  * a standby itself: one that nobody uses would fill the disk.
  *
+ * Nothing waits for a read replica.  So its slot is made a while after the promotion, and
+ * is given up when the replica is away and the slot keeps too much.
+ *
  * Threading: the process of one connection; the worker's main thread.
  *
  * On failure: a slot that cannot be made ends the connection with PostgreSQL's own
@@ -22,9 +25,15 @@
 
 #define EVICTION_LIMIT_MS 1000
 
+/* Without max_slot_wal_keep_size, a replica's slot keeps so many times max_wal_size. */
+#define REPLICA_WAL_SIZES 4
+
 /* The last order, whose members keep their slots, and whether another slot was in use. */
 static PgraftOrder last_order;
 static bool is_any_left = false;
+
+/* Calls of pgraft_tend_member_slots until the replicas' are made; 0 = they are. */
+static int	looks_before_replicas = 0;
 
 /* It was lost, or never had any WAL. */
 static bool
@@ -87,12 +96,9 @@ pgraft_make_slot(int32 node_id, bool may_evict)
 		create_slot(name, InvalidXLogRecPtr);
 }
 
-/*
- * Makes the slots that the members in the order lack.  How far each has come is not known,
- * so they keep all WAL that there is.
- */
-void
-pgraft_make_slots(const PgraftOrder *order, XLogRecPtr oldest)
+/* How far each has come is not known, so they keep all WAL that there is. */
+static void
+make_missing(const PgraftOrder *order, XLogRecPtr oldest, bool of_replicas)
 {
 	MemoryContext caller = CurrentMemoryContext;
 
@@ -101,9 +107,9 @@ pgraft_make_slots(const PgraftOrder *order, XLogRecPtr oldest)
 	{
 		for (int i = 0; i < order->member_count && max_replication_slots > 0; i++)
 		{
-			char	   *name = psprintf(PGRAFT_SLOT_NAME, (unsigned int) order->members[i]);
+			char	   *name = psprintf(PGRAFT_SLOT_NAME, (unsigned int) abs(order->members[i]));
 
-			if (SearchNamedReplicationSlot(name, true) == NULL)
+			if ((order->members[i] < 0) == of_replicas && SearchNamedReplicationSlot(name, true) == NULL)
 				create_slot(name, oldest);
 		}
 	}
@@ -118,18 +124,38 @@ pgraft_make_slots(const PgraftOrder *order, XLogRecPtr oldest)
 	PG_END_TRY();
 }
 
-/* That of a member, or none of ours. */
-static bool
-is_kept(const char *name)
+/*
+ * Makes the slots that the members in the order lack.
+ */
+void
+pgraft_make_slots(const PgraftOrder *order, XLogRecPtr oldest)
 {
+	make_missing(order, oldest, false);
+	if (looks_before_replicas == 0)
+		looks_before_replicas = 2;
+}
+
+static bool
+keeps_too_much(const ReplicationSlot *slot)
+{
+	return max_slot_wal_keep_size_mb < 0 && !RecoveryInProgress() &&
+		slot->data.restart_lsn + (uint64) max_wal_size_mb * REPLICA_WAL_SIZES * 1024 * 1024 <
+		pgraft_flushed_lsn();
+}
+
+/* That of a member, that of a read replica within its limit, or none of ours. */
+static bool
+is_kept(const ReplicationSlot *slot)
+{
+	const char *name = NameStr(slot->data.name);
 	unsigned int node_id;
 
 	if (sscanf(name, PGRAFT_SLOT_NAME, &node_id) != 1 ||
 		strcmp(name, psprintf(PGRAFT_SLOT_NAME, node_id)) != 0)
 		return true;
 	for (int i = 0; i < last_order.member_count; i++)
-		if (last_order.members[i] == (int32) node_id)
-			return true;
+		if (abs(last_order.members[i]) == (int32) node_id)
+			return last_order.members[i] > 0 || !keeps_too_much(slot);
 	return false;
 }
 
@@ -145,7 +171,7 @@ find_unneeded(NameData *name)
 	{
 		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 
-		if (!slot->in_use || is_kept(NameStr(slot->data.name)))
+		if (!slot->in_use || is_kept(slot))
 			continue;
 		is_found = slot->active_pid == 0;
 		is_any_left |= !is_found;
@@ -195,11 +221,17 @@ pgraft_drop_slots(const PgraftOrder *order)
 }
 
 /*
- * Drops those that were in use then and are not any more.
+ * Now and then on a primary: drops those that were in use then and are not any more, and
+ * sees to those of read replicas, which are last in an order.
  */
 void
-pgraft_drop_slots_left(void)
+pgraft_tend_member_slots(XLogRecPtr oldest)
 {
-	if (is_any_left)
+	bool		has_replicas = last_order.member_count > 0 &&
+		last_order.members[last_order.member_count - 1] < 0;
+
+	if (looks_before_replicas > 0 && --looks_before_replicas == 0)
+		make_missing(&last_order, oldest, true);
+	if (is_any_left || has_replicas)
 		drop_unneeded();
 }

@@ -15,7 +15,8 @@
  * The synchronous standbys are a set of places in a table, so that a backend reads
  * them, and how many are needed, as one word.
  *
- * Threading: any process; places are given under the lock and never taken back.
+ * Threading: any process; places are given under the lock, and taken back only
+ * when there is none left.
  *
  * On failure: a member without a place cannot connect.
  */
@@ -145,7 +146,8 @@ claim_place(int32 node_id, uint64 presented, bool *is_proven)
 
 	SpinLockAcquire(&standbys->lock);
 	*is_proven = standbys->has_tokens && standby->token != 0;
-	is_claimed = place >= 0 && is_genuine(standbys, standby, presented) && (*is_proven || !is_taken);
+	is_claimed = standby->node_id == node_id && is_genuine(standbys, standby, presented) &&
+		(*is_proven || !is_taken);
 	if (is_claimed)
 	{
 		standby->presented = presented;
@@ -153,6 +155,23 @@ claim_place(int32 node_id, uint64 presented, bool *is_proven)
 	}
 	SpinLockRelease(&standbys->lock);
 	return is_claimed;
+}
+
+/*
+ * A standby feeds read replicas only in the epoch in which it follows a primary: its WAL
+ * was compared with that primary's then, and so was theirs.  They get no place.
+ */
+static void
+admit_fed_replica(unsigned int node_id, uint64 epoch)
+{
+	uint64		role = pg_atomic_read_u64(&pgraft_shared()->gate.role);
+
+	if (pgraft_epoch_of(role) != epoch ||
+		pgraft_upstream_of(role) == 0 || pgraft_upstream_of(role) == pgraft_node_id)
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("pgraft: node %u asks for a standby of epoch %llu, but this server is not one",
+						node_id, (unsigned long long) epoch)));
 }
 
 /*
@@ -180,6 +199,12 @@ pgraft_admit_standby(const char *application_name, const char *options)
 			   &node_id, &epoch) != 2)
 		return;
 
+	if (options != NULL && strstr(options, PGRAFT_FED_OPTION) != NULL && RecoveryInProgress())
+	{
+		admit_fed_replica(node_id, epoch);
+		return;
+	}
+
 	/* A server that was detached goes on sending to those that follow it. */
 	if (RecoveryInProgress() || (is_managed && epoch != PGRAFT_PERMIT_EPOCH(permit)))
 		ereport(FATAL,
@@ -199,6 +224,30 @@ pgraft_admit_standby(const char *application_name, const char *options)
 	pgraft_serve_member(options != NULL && strstr(options, PGRAFT_SLOTS_OPTION) != NULL);
 }
 
+/* Read replicas come and go.  One that has gone gives its place to a node without one. */
+static void
+reuse_place(const PgraftOrder *order, int32 node_id)
+{
+	PgraftStandbys *standbys = &pgraft_shared()->gate.standbys;
+
+	for (int place = 0; place < PGRAFT_MAX_STANDBYS; place++)
+	{
+		PgraftStandby *standby = &standbys->places[place];
+		bool		is_free = !standby->is_member && !is_connected(standby) &&
+			!(pg_atomic_read_u64(&standbys->quorum) >> place & 1);
+
+		for (int i = 0; i < order->member_count; i++)
+			is_free = is_free && order->members[i] != standby->node_id;
+		if (!is_free)
+			continue;
+		SpinLockAcquire(&standbys->lock);
+		standby->node_id = node_id;
+		standby->pid = 0;
+		SpinLockRelease(&standbys->lock);
+		return;
+	}
+}
+
 /*
  * From now on these are the members, and only they connect under their names.  Without
  * any, as after pgraft_detach(), names count again.
@@ -209,7 +258,8 @@ pgraft_set_tokens(const PgraftOrder *order)
 	PgraftStandbys *standbys = &pgraft_shared()->gate.standbys;
 
 	for (int i = 0; i < order->member_count; i++)
-		(void) place_of(order->members[i], true);
+		if (place_of(order->members[i], true) < 0)
+			reuse_place(order, order->members[i]);
 	SpinLockAcquire(&standbys->lock);
 	standbys->has_tokens = order->member_count > 0;
 	SpinLockRelease(&standbys->lock);

@@ -71,7 +71,8 @@ write_role(const PgraftOrder *order, bool *has_changed)
 {
 	PgraftSetting settings[] = {
 		{"primary_conninfo", order->conninfo},
-		{"primary_slot_name", psprintf(PGRAFT_SLOT_NAME, (unsigned int) pgraft_node_id)},
+		{"primary_slot_name", strstr(order->conninfo, PGRAFT_FED_OPTION) != NULL ? "" :
+		psprintf(PGRAFT_SLOT_NAME, (unsigned int) pgraft_node_id)},
 		{"synchronous_standby_names", standby_names(order)},
 		{"wal_retrieve_retry_interval", RETRY_MS},
 		{"pgraft.role", role_text(order)},	/* after those that the startup process reads */

@@ -48,6 +48,13 @@ pgraft_own_token(void)
 	return token;
 }
 
+/* A read replica is never promoted, and copies of slots would only keep WAL there. */
+static const char *
+slots_option(void)
+{
+	return strchr(pgraft_replica_of, '=') != NULL ? "" : PGRAFT_SLOTS_OPTION;
+}
+
 /* Of two values for one parameter the later counts, so the setting only fills gaps. */
 static const char *
 with_secrets(const char *conninfo)
@@ -56,10 +63,10 @@ with_secrets(const char *conninfo)
 
 	if (placeholder == NULL)
 		return conninfo;
-	return psprintf("%s %.*s" PGRAFT_TOKEN_OPTION "%llx" PGRAFT_SLOTS_OPTION "%s",
+	return psprintf("%s %.*s" PGRAFT_TOKEN_OPTION "%llx%s%s",
 					pgraft_replication_conninfo,
 					(int) (placeholder - conninfo), conninfo, (unsigned long long) token,
-					placeholder + strlen(PLACEHOLDER));
+					slots_option(), placeholder + strlen(PLACEHOLDER));
 }
 
 void
@@ -119,8 +126,7 @@ static char *
 conninfo_without_token(WalReceiverConn *connection)
 {
 	char	   *conninfo = next_get_conninfo(connection);
-	char	   *secret = psprintf(PGRAFT_TOKEN_OPTION "%llx" PGRAFT_SLOTS_OPTION,
-								  (unsigned long long) token);
+	char	   *secret = psprintf(PGRAFT_TOKEN_OPTION "%llx%s", (unsigned long long) token, slots_option());
 	char	   *at = conninfo == NULL ? NULL : strstr(conninfo, secret);
 
 	return at == NULL ? conninfo :

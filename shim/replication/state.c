@@ -220,8 +220,8 @@ look_at_primary(PgraftDatabase *seen)
 	pgraft_release_timeline((TimeLineID) seen->timeline, pgraft_permit_allows(permit, true));
 	if (pgraft_boot_ms() >= next_look_ms)
 	{
-		pgraft_drop_slots_left();
 		oldest = pgraft_find_unbroken_wal();
+		pgraft_tend_member_slots(oldest);
 		next_look_ms = pgraft_boot_ms() + OLDEST_WAL_MS;
 	}
 	seen->oldest_lsn = oldest;

@@ -32,6 +32,7 @@ int			pgraft_port = 7001;
 int			pgraft_listen_port = 0;
 char	   *pgraft_data_dir = "pgraft";
 char	   *pgraft_initial_cluster = "";
+char	   *pgraft_replica_of = "";
 int			pgraft_election_timeout_ms = 1000;
 int			pgraft_heartbeat_interval_ms = 100;
 int			pgraft_request_timeout_ms = 5000;
@@ -152,6 +153,9 @@ define_identity(void)
 	define_string("pgraft.initial_cluster",
 				  "Initial members as id=host:port,...; ignored once this node belongs to a cluster.",
 				  &pgraft_initial_cluster, PGC_POSTMASTER, pgraft_check_initial_cluster);
+	define_string("pgraft.replica_of",
+				  "Makes this server a read replica: some members as id=host:port,...",
+				  &pgraft_replica_of, PGC_POSTMASTER, pgraft_check_initial_cluster);
 }
 
 static void

@@ -25,6 +25,7 @@ extern int	pgraft_port;
 extern int	pgraft_listen_port;
 extern char *pgraft_data_dir;
 extern char *pgraft_initial_cluster;
+extern char *pgraft_replica_of;
 extern int	pgraft_election_timeout_ms;
 extern int	pgraft_heartbeat_interval_ms;
 extern int	pgraft_request_timeout_ms;

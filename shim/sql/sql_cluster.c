@@ -9,6 +9,8 @@
  */
 #include "sql/sql.h"
 
+#include "replication/slot.h"
+#include "replication/walsender.h"
 #include "utils/builtins.h"
 #include "utils/json.h"
 
@@ -20,6 +22,7 @@
 
 PG_FUNCTION_INFO_V1(pgraft_init);
 PG_FUNCTION_INFO_V1(pgraft_add_node);
+PG_FUNCTION_INFO_V1(pgraft_add_replica);
 PG_FUNCTION_INFO_V1(pgraft_remove_node);
 PG_FUNCTION_INFO_V1(pgraft_update_node);
 PG_FUNCTION_INFO_V1(pgraft_transfer_leadership);
@@ -51,7 +54,7 @@ warn_of_size(int members)
 				(errmsg("pgraft: the cluster has %d members, more than %d", members,
 						LARGEST_GOOD_SIZE),
 				 errdetail("Each write waits for %d of them.", members / 2 + 1),
-				 errhint("Use 3, 5 or 7 members; put read replicas outside the cluster.")));
+				 errhint("Use 3, 5 or 7 members; add further servers as read replicas.")));
 	if (members % 2 == 0)
 		ereport(NOTICE,
 				(errmsg("pgraft: the cluster has %d members, an even number", members),
@@ -67,10 +70,13 @@ change_members(PgraftRequest *request)
 	PgraftResponse response;
 	bool		isnull;
 	bool		done;
+	int			members;
 
 	pgraft_call(request, CHANGE_COLUMNS, &response);
 	done = pgraft_next_bool(&response, &isnull);
-	warn_of_size(pgraft_next_int32(&response, &isnull));
+	members = pgraft_next_int32(&response, &isnull);
+	if (!isnull)
+		warn_of_size(members);
 	return done;
 }
 
@@ -85,6 +91,18 @@ pgraft_add_node(PG_FUNCTION_ARGS)
 	pgraft_request_init(&request, PGRAFT_REQ_ADD_NODE, true, "add node");
 	pgraft_add_arguments(&request, fcinfo);
 	PG_RETURN_BOOL(change_members(&request));
+}
+
+Datum
+pgraft_add_replica(PG_FUNCTION_ARGS)
+{
+	PgraftRequest request;
+
+	pgraft_reject_null(fcinfo, 0, "node_id");
+	pgraft_request_init(&request, PGRAFT_REQ_ADD_REPLICA, true, "add a read replica");
+	pgraft_add_int32(&request, PG_GETARG_INT32(0));
+	pgraft_add_int32(&request, Min(max_wal_senders, max_replication_slots));
+	PG_RETURN_BOOL(pgraft_call_bool(&request));
 }
 
 Datum

@@ -64,9 +64,9 @@ get_members(void)
 	return members;
 }
 
-/* The addresses in pgraft.cluster, as the leader has last told them. */
+/* The addresses in pgraft.cluster, as the leader has last told them; or only the read replicas. */
 static List *
-get_servers(void)
+get_servers(bool are_replicas)
 {
 	PgraftRequest request;
 	PgraftResponse response;
@@ -79,17 +79,22 @@ get_servers(void)
 	{
 		bool		isnull;
 		int32		node_id = pgraft_next_int32(&response, &isnull);
+		text	   *role = pgraft_next_text(&response, &isnull);
 		text	   *address;
 		char	   *host;
 		char	   *colon;
 
-		for (int column = 1; column < ADDRESS_COLUMN; column++)
+		for (int column = 2; column < ADDRESS_COLUMN; column++)
 			pgraft_skip_value(&response);
 		address = pgraft_next_text(&response, &isnull);
 		pgraft_skip_value(&response);
 		host = address == NULL ? "" : text_to_cstring(address);
+		if (are_replicas && (role == NULL || strcmp(text_to_cstring(role), "replica") != 0))
+			continue;
 		if ((colon = strrchr(host, ':')) != NULL)
 			servers = add_place(servers, node_id, pnstrdup(host, colon - host), colon + 1);
+		else if (are_replicas)
+			servers = add_place(servers, node_id, "?", "?");
 	}
 	return servers;
 }
@@ -160,7 +165,7 @@ find_members(const List *members, char *given)
 		fitting = list_make1_int((int) Min(Max(strtoll(given, NULL, 10), 0), PG_INT32_MAX));
 	else
 	{
-		List	   *places = list_concat_copy(members, get_servers());
+		List	   *places = list_concat_copy(members, get_servers(false));
 		Place		wanted = take_apart(given);
 
 		if ((fitting = find_at(places, wanted, NIL)) == NIL)
@@ -201,7 +206,7 @@ pgraft_node(PG_FUNCTION_ARGS)
 	pgraft_reject_null(fcinfo, 0, "node");
 	getTypeOutputInfo(get_fn_expr_argtype(fcinfo->flinfo, 0), &output, &is_varlena);
 	given = OidOutputFunctionCall(output, PG_GETARG_DATUM(0));
-	members = get_members();
+	members = list_concat(get_members(), get_servers(true));
 	found = find_members(members, given);
 	if (found == NIL)
 		ereport(ERROR,

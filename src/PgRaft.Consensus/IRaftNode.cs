@@ -101,6 +101,17 @@ public interface IRaftNode : IAsyncDisposable
     /// </summary>
     ForwardHandler? ForwardHandler { get; set; }
 
+    /// <summary>The same for requests of nodes that belong to no cluster: read replicas. Null =
+    /// they are refused.</summary>
+    ForwardHandler? ReplicaHandler { get; set; }
+
+    /// <summary>Sends an opaque request of this read replica to a member's
+    /// <see cref="ReplicaHandler"/>, and returns the answer. One caller at a time.</summary>
+    /// <exception cref="PgraftException"><see cref="StatusCode.NoLeader"/>: there is none.
+    /// </exception>
+    ValueTask<ReadOnlyMemory<byte>> AskMemberAsync(
+        MemberAddress member, ReadOnlyMemory<byte> request, CancellationToken token);
+
     /// <summary>
     /// Leader only: catches the node up, then makes it a voter; returns when the new
     /// configuration is committed.

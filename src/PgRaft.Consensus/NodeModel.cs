@@ -279,6 +279,13 @@ public sealed record NodeOptions
     /// null = nothing.</summary>
     public SharedDatabase? Database { get; init; }
 
+    /// <summary>The members that a read replica asks first; none = this node is not one. It stays
+    /// outside the cluster, and has no port.</summary>
+    public IReadOnlyList<MemberAddress> ReplicaOf { get; init; } = [];
+
+    /// <summary>See <see cref="ReplicaOf"/>.</summary>
+    public bool IsReplica => ReplicaOf.Count > 0;
+
     /// <summary>Version of the extension, shown to peers.</summary>
     public required string Version { get; init; }
 

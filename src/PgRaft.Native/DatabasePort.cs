@@ -162,10 +162,11 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             }
         }
 
-        order.MemberCount = Math.Min(role.Members.Count, Abi.MaxStandbys);
+        int[] kept = [.. role.Members, .. role.Replicas.Select(id => -id)];
+        order.MemberCount = Math.Min(kept.Length, Abi.MaxStandbys);
         for (int i = 0; i < order.MemberCount; i++)
         {
-            order.Members[i] = role.Members[i];
+            order.Members[i] = kept[i];
         }
 
         CText.Write(connInfo, new Span<byte>(order.Conninfo, Abi.ConnInfoBytes));

@@ -34,6 +34,7 @@ internal sealed class NodeParts : IAsyncDisposable
             setup.Meters);
         _inbox = new SnapshotInbox(
             storage.Snapshots, setup.Logger, options.LogSegmentBytes, TimeProvider.System);
+        Replica = new ReplicaClient(options, member.Peers);
         Requests = NewRequests(setup, configurations);
         TieEvents();
     }
@@ -51,6 +52,8 @@ internal sealed class NodeParts : IAsyncDisposable
 
     public ClusterParts Cluster { get; }
 
+    public ReplicaClient Replica { get; }
+
     public StatusReport Status { get; }
 
     public MemberReport Members { get; }
@@ -60,6 +63,7 @@ internal sealed class NodeParts : IAsyncDisposable
     /// <summary>Stops everything but the storage, once no member can connect any more.</summary>
     public async ValueTask DisposeAsync()
     {
+        await Replica.DisposeAsync().ConfigureAwait(false);
         await Leader.Transfer.Completed.ConfigureAwait(false);
         await Member.Campaign.Completed.ConfigureAwait(false);
         await Cluster.Engines.DisposeAsync().ConfigureAwait(false);
@@ -90,7 +94,7 @@ internal sealed class NodeParts : IAsyncDisposable
             new MembershipRequests(
                 options, log, member.Membership, member.Keeper, member.Peers, member.Admission,
                 turn),
-            new ClientRequests(member.Admission, Leader.Reads, setup.Forwarded),
+            new ClientRequests(member.Admission, Leader.Reads, setup.Forwarded, setup.ReplicaHandler),
             member.Campaign, Cluster.LostMajority, setup.Meters, setup.Life);
     }
 

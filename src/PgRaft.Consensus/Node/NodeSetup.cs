@@ -19,6 +19,9 @@ internal sealed record NodeSetup(
     StateMachine StateMachine, NodeLifetime Life, NodeMeters Meters,
     ForwardHandler Forwarded, ILogger Logger)
 {
+    /// <summary>As <see cref="IRaftNode.ReplicaHandler"/>, as it is now.</summary>
+    public Func<ForwardHandler?> ReplicaHandler { get; init; } = () => null;
+
     /// <summary>This node.</summary>
     public int SelfId => Options.Self.NodeId;
 }

@@ -43,7 +43,10 @@ public sealed partial class RaftNode : IRaftNode
         replication.SetBatchDelay(options.Runtime.MaxBatchDelayMs);
         _setup = new NodeSetup(
             options, () => Volatile.Read(ref _runtime), replication, stateMachine, _life,
-            Meters, HandleForwardedAsync, _logger);
+            Meters, HandleForwardedAsync, _logger)
+        {
+            ReplicaHandler = () => ReplicaHandler,
+        };
     }
 
     /// <inheritdoc/>
@@ -54,6 +57,9 @@ public sealed partial class RaftNode : IRaftNode
 
     /// <inheritdoc/>
     public ForwardHandler? ForwardHandler { get; set; }
+
+    /// <inheritdoc/>
+    public ForwardHandler? ReplicaHandler { get; set; }
 
     /// <inheritdoc/>
     public NodeMeters Meters { get; } = new();
@@ -93,11 +99,27 @@ public sealed partial class RaftNode : IRaftNode
             var membership = parts.Member.Membership;
             membership.SayIfForgotten();
             int port = _options.ListenPort > 0 ? _options.ListenPort : _options.Self.Port;
-            await ListenAsync(parts, port, token).ConfigureAwait(false);
+            if (!_options.IsReplica)
+            {
+                await ListenAsync(parts, port, token).ConfigureAwait(false);
+            }
+            else if (membership.TakesEntries)
+            {
+                throw new PgraftException(
+                    StatusCode.WrongState, "a member cannot be a read replica", null,
+                    "Unset \"pgraft.replica_of\", or remove this member and empty its "
+                        + "\"pgraft.data_dir\".");
+            }
+
             await parts.Cluster.Conflicts.WaitForConflictingPeersAsync(token).ConfigureAwait(false);
             await parts.Cluster.Engines.StartAsync(token).ConfigureAwait(false);
             await parts.Member.Keeper.SettleAsync(token).ConfigureAwait(false);
             KeepKey(parts);
+            if (_options.IsReplica)
+            {
+                return;
+            }
+
             LogStarted(
                 _logger, _setup.SelfId, _options.ListenAddress, port, _options.Self.Host,
                 parts.Member.Log.Term, parts.Member.Log.Records.LastIndex);
@@ -172,6 +194,11 @@ public sealed partial class RaftNode : IRaftNode
     public ValueTask<ReadOnlyMemory<byte>> ForwardToLeaderAsync(
         ReadOnlyMemory<byte> request, CancellationToken token) =>
         Parts.Member.Client.ForwardAsync(request, token);
+
+    /// <inheritdoc/>
+    public ValueTask<ReadOnlyMemory<byte>> AskMemberAsync(
+        MemberAddress member, ReadOnlyMemory<byte> request, CancellationToken token) =>
+        Parts.Replica.AskAsync(member, request, token);
 
     /// <inheritdoc/>
     public ValueTask WaitCommittedAsync(long index, CancellationToken token) =>

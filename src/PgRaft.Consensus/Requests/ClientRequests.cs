@@ -9,7 +9,7 @@ namespace PgRaft.Consensus.Requests;
 
 /// <summary>Answers followers.</summary>
 internal sealed class ClientRequests(
-    PeerAdmission admission, Reads reads, ForwardHandler forwarded)
+    PeerAdmission admission, Reads reads, ForwardHandler forwarded, Func<ForwardHandler?> replicas)
 {
     /// <summary>A follower has a read to confirm.</summary>
     public async ValueTask ReadIndexAsync(int sender, FrameWriter answer, CancellationToken token)
@@ -32,6 +32,19 @@ internal sealed class ClientRequests(
     {
         admission.RefuseFormerMember(sender);
         var result = await forwarded(sender, body, token).ConfigureAwait(false);
+        answer.Raw(result.Span);
+    }
+
+    /// <summary>Whether it is a read replica's: it comes from outside the cluster, and goes to a
+    /// handler that changes nothing which members agree on.</summary>
+    public bool IsOfReplica(Hello peer, MessageType type) =>
+        type == MessageType.Forward && peer.ClusterIncarnation == 0 && replicas() is not null;
+
+    /// <summary>See <see cref="IsOfReplica"/>.</summary>
+    public async ValueTask AnswerReplicaAsync(
+        int sender, ReadOnlyMemory<byte> body, FrameWriter answer, CancellationToken token)
+    {
+        var result = await replicas()!(sender, body, token).ConfigureAwait(false);
         answer.Raw(result.Span);
     }
 }

@@ -32,8 +32,15 @@ internal sealed class PeerRequests(
         meters.PeerRequests.Increment();
         try
         {
-            admission.RejectForeignPeer(peer, request.Type);
             int sender = peer.NodeId;
+            if (clients.IsOfReplica(peer, request.Type))
+            {
+                await clients.AnswerReplicaAsync(sender, request.Body, answer, token)
+                    .ConfigureAwait(false);
+                return;
+            }
+
+            admission.RejectForeignPeer(peer, request.Type);
             var body = new BodyReader(request.Body);
             var handling = request.Type switch
             {

@@ -151,6 +151,12 @@ public sealed record DatabaseReport
 
     /// <summary>See <see cref="ServerState.Settings"/>.</summary>
     public SettingsState Settings { get; init; }
+
+    /// <summary>Of a read replica: node id of the standby that feeds it; 0 = none does.</summary>
+    public int FeederId { get; init; }
+
+    /// <summary>Of a read replica: it gets the WAL of its epoch, and keeps up.</summary>
+    public bool GetsWal { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in
@@ -223,6 +229,16 @@ public sealed record DatabaseAnswer
 
     /// <summary>All members, for people.</summary>
     public DatabaseRow[]? Members { get; init; }
+
+    /// <summary>The same for read replicas; null = there are none.</summary>
+    public DatabaseRow[]? Replicas { get; init; }
+
+    /// <summary>Node ids of the replicas that a standby feeds: they need no slot on the primary.
+    /// </summary>
+    public int[]? FedReplicas { get; init; }
+
+    /// <summary>For a replica: it is its turn to restart for its settings.</summary>
+    public bool IsRestartDue { get; init; }
 
     /// <summary>Whether its data can be copied by pg_rewind now.</summary>
     public bool IsPrimaryReady { get; init; }

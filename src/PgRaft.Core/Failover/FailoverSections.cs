@@ -5,6 +5,8 @@
 //   u8 3 | u8 count | (u16 node_id | text zone)…                           zones
 //   u8 4 | i64 open_event | u8 count | event…                              history
 //   u8 5 | u8 count | u16 node_id…                                         witnesses
+//   6 and 7: SettingsSections
+//   u8 8 | u8 count | u16 node_id…                                         read replicas
 //   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
 //          | u64 to_lsn | i64 pause_ms (-1 = not known) | text cause | text ordered_by
 //   text   u8 bytes | UTF-8
@@ -21,6 +23,7 @@ internal static class FailoverSections
     private const byte Zones = 3;
     private const byte Events = 4;
     private const byte Witnesses = 5;
+    private const byte Replicas = 8;
     private const byte AutomaticStandbys = 1;
     private const byte ChosenFailoverAfter = 2;
 
@@ -62,6 +65,11 @@ internal static class FailoverSections
 
         SettingsSections.Write(bytes, state.Settings);
         SettingsSections.Write(bytes, state.Restart);
+        if (state.Replicas.Count > 0)
+        {
+            bytes.Byte(Replicas);
+            WriteAll(bytes, state.Replicas, (b, id) => b.UInt16(id));
+        }
     }
 
     public static FailoverState Read(ref ByteReader reader, FailoverState state)
@@ -83,6 +91,9 @@ internal static class FailoverSections
             Witnesses = reader.Skips(Witnesses) ? ReadAll(ref reader, byte.MaxValue, ReadId) : [],
             Settings = SettingsSections.ReadSettings(ref reader),
             Restart = SettingsSections.ReadRestart(ref reader),
+            Replicas = reader.Skips(Replicas)
+                ? ReadAll(ref reader, FailoverState.MostReplicas, ReadId)
+                : [],
         };
     }
 

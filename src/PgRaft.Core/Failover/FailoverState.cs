@@ -56,6 +56,9 @@ public sealed record FailoverState
     /// <summary>So many events are kept.</summary>
     public const int MostEvents = 100;
 
+    /// <summary>With the members they must fit into a primary's table of standbys.</summary>
+    public const int MostReplicas = 32;
+
     /// <summary>The longest name of a zone, in bytes of UTF-8.</summary>
     public const int MostZoneBytes = 63;
 
@@ -127,6 +130,9 @@ public sealed record FailoverState
 
     /// <summary>Node ids of the members without a server, in ascending order.</summary>
     public IReadOnlyList<int> Witnesses { get; init; } = [];
+
+    /// <summary>Node ids of the read replicas, in ascending order. They are no members.</summary>
+    public IReadOnlyList<int> Replicas { get; init; } = [];
 
     /// <summary>Of PostgreSQL, for all servers.</summary>
     public ClusterSettings Settings { get; init; } = ClusterSettings.None;

@@ -13,4 +13,5 @@ namespace PgRaft.Server.Database;
 [JsonSerializable(typeof(MemberRecord))]
 [JsonSerializable(typeof(DatabaseReport))]
 [JsonSerializable(typeof(DatabaseAnswer))]
+[JsonSerializable(typeof(ReplicaAnswer))]
 internal sealed partial class DatabaseJson : JsonSerializerContext;

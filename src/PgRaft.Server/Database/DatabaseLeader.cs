@@ -10,10 +10,12 @@ using PgRaft.Core;
 using PgRaft.Core.Commands;
 using PgRaft.Core.Failover;
 using PgRaft.Server.Logging;
+using PgRaft.Server.Requests;
 
 namespace PgRaft.Server.Database;
 
-internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger logger)
+internal sealed class DatabaseLeader(
+    IRaftNode node, StateMachine state, ILogger logger, ReplicaLink? replica = null)
     : IAsyncDisposable
 {
     // What the database survives is worked out at most so often.
@@ -38,7 +40,10 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
 
     /// <summary>As far as this node has applied the log; null = replication is not managed.
     /// </summary>
-    public FailoverState? State => state.Failover;
+    public FailoverState? State => replica is null ? state.Failover : replica.State;
+
+    /// <summary>Whether this node is a read replica, and so never leads.</summary>
+    public bool IsReplica => replica is not null;
 
     /// <summary>Whether replication is managed, and the leader is this node or has answered it as
     /// release 1.2 does. It then takes the callers of orders, and changes of members from others.
@@ -55,14 +60,19 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
     }
 
     /// <summary>The state, if there is one.</summary>
-    public FailoverState RequireManaged() => state.Failover ?? throw new PgraftException(
-        StatusCode.WrongState,
-        "replication is not managed",
-        node.Status.Role == NodeRole.Leader && _leader?.Waiting is { } reason
-            ? $"Management has not begun: {reason}."
-            : null,
-        "Switch on \"pgraft.manage_replication\" for every member, and reload their "
-            + "configuration.");
+    public FailoverState RequireManaged() => State ?? throw (IsReplica ? Unanswered() : Unmanaged());
+
+    /// <summary>Refuses what a member of release 1.1 would not understand.</summary>
+    public void RequireRelease(bool isKnown)
+    {
+        RequireManaged();
+        if (!isKnown)
+        {
+            throw IsReplica ? ClusterErrors.OnReplica() : new PgraftException(
+                StatusCode.WrongState, "no leader knows that all members run release 1.2", null,
+                "Finish the upgrade, or wait for a leader.");
+        }
+    }
 
     /// <summary>An operator moves leadership away from this node. The next leader keeps it, also if
     /// it is the primary.</summary>
@@ -96,6 +106,11 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
     /// </summary>
     public async ValueTask<DatabaseAnswer> AskAsync(DatabaseReport report, CancellationToken token)
     {
+        if (replica is not null)
+        {
+            return await replica.AskAsync(report, token).ConfigureAwait(false);
+        }
+
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(AskLimitMs);
         if (node.Status.Role == NodeRole.Leader)
@@ -135,21 +150,28 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
         }
 
         var answer = Use(
-            (leader, cluster) => leader.OnReport(report, cluster, NowMs) with
-            {
-                Members = cluster.State is null ? null : RowsOf(leader, cluster),
-                Status = cluster.State is null ? null : StatusOf(leader, cluster),
-            },
+            (leader, cluster) => ForPeople(leader.OnReport(report, cluster, NowMs), leader, cluster),
             term);
         _alarm.Ring();
         return answer;
     }
 
-    /// <summary>All members' databases, as they have been heard lately.</summary>
+    /// <summary>Answers a read replica, in a state; no answer = the node is none.</summary>
+    public (FailoverState? State, DatabaseAnswer? Answer) AnswerReplica(DatabaseReport report) =>
+        Use((leader, cluster) => (
+            cluster.State,
+            leader.OnReplicaReport(report, cluster, NowMs) is { } answer
+                ? ForPeople(answer, leader, cluster)
+                : null));
+
+    /// <summary>All servers' databases, as they have been heard lately.</summary>
     public IReadOnlyList<DatabaseRow> GetRows()
     {
         RequireManaged();
-        return Use(RowsOf);
+        return Use<DatabaseRow[]>((leader, cluster) =>
+        [
+            .. RowsOf(leader, cluster), .. MemberRows.OfReplicas(leader, cluster.State!, NowMs) ?? [],
+        ]);
     }
 
     /// <summary>Refuses to remove a primary that a standby could replace in order.</summary>
@@ -252,8 +274,31 @@ internal sealed class DatabaseLeader(IRaftNode node, StateMachine state, ILogger
         }
     }
 
+    private static PgraftException Unanswered() => new(
+        StatusCode.WrongState, "no leader has answered this read replica yet", null,
+        "It needs \"pgraft.manage_replication\", and pgraft_add_replica() on a member. Its log "
+            + "has the reason.");
+
+    private PgraftException Unmanaged() => new(
+        StatusCode.WrongState,
+        "replication is not managed",
+        node.Status.Role == NodeRole.Leader && _leader?.Waiting is { } reason
+            ? $"Management has not begun: {reason}."
+            : null,
+        "Switch on \"pgraft.manage_replication\" for every member, and reload their "
+            + "configuration.");
+
     private static DatabaseRow[] RowsOf(LeaderState leader, ClusterView cluster) =>
         [.. cluster.Members.Select(id => MemberRows.Of(leader, cluster.State!, id, NowMs))];
+
+    private DatabaseAnswer ForPeople(
+        DatabaseAnswer answer, LeaderState leader, ClusterView cluster) =>
+        cluster.State is null ? answer : answer with
+        {
+            Members = RowsOf(leader, cluster),
+            Replicas = MemberRows.OfReplicas(leader, cluster.State, NowMs),
+            Status = StatusOf(leader, cluster),
+        };
 
     private DatabaseStatus StatusOf(LeaderState leader, ClusterView cluster)
     {

@@ -13,7 +13,7 @@ using PgRaft.Server.Logging;
 namespace PgRaft.Server.Database;
 
 internal sealed class DatabaseMember(
-    IRaftNode node, StateMachine state, IDatabase database, DatabaseLeader leader,
+    IRaftNode node, IDatabase database, DatabaseLeader leader,
     NodeOptions nodeOptions, string databaseDirectory, DatabaseOptions options, ILogger logger)
     : IAsyncDisposable
 {
@@ -31,7 +31,7 @@ internal sealed class DatabaseMember(
     private readonly StatusLog _statusLog = new(logger);
     private readonly ServerListFile _serverList = new(nodeOptions.DataDirectory, logger);
     private readonly SettingsFile _settings = new(node, database, nodeOptions);
-    private volatile MemberState _member = new(nodeOptions.Self.NodeId);
+    private volatile MemberState _member = new(nodeOptions.Self.NodeId, leader.IsReplica);
     private volatile DatabaseOptions _options = options;
     private volatile FailoverState? _seenState;
     private volatile int _seenLeaderId;
@@ -47,7 +47,7 @@ internal sealed class DatabaseMember(
         : [];
 
     /// <summary>What is to be shown of the database; null = replication is not managed.</summary>
-    public DatabaseView? View => _shown is { } server && state.Failover is { } failover
+    public DatabaseView? View => _shown is { } server && leader.State is { } failover
         ? new DatabaseView(
             SelfId, failover, server with { Permit = database.Permit },
             _member.Answer, Volatile.Read(ref _answeredMs), database.NowMs)
@@ -93,7 +93,7 @@ internal sealed class DatabaseMember(
         _alarm.Ring();
         long giveUpMs = database.NowMs + LeaveLimitMs;
         while (database.NowMs < giveUpMs && _options.IsManaged && _server.Record is not null
-            && _member.IsAwaited(state.Failover))
+            && _member.IsAwaited(leader.State))
         {
             await Task.Delay(MemberState.BusyPauseMs).ConfigureAwait(false); // between two turns
         }
@@ -118,7 +118,7 @@ internal sealed class DatabaseMember(
         try
         {
             await _server.DetachAsync().ConfigureAwait(false);
-            _member = new MemberState(SelfId);
+            _member = new MemberState(SelfId, leader.IsReplica);
         }
         finally
         {
@@ -141,7 +141,7 @@ internal sealed class DatabaseMember(
     private void OnStatusChanged()
     {
         if (!IsIdle
-            && (!ReferenceEquals(state.Failover, _seenState) || node.LeaderId != _seenLeaderId))
+            && (!ReferenceEquals(leader.State, _seenState) || node.LeaderId != _seenLeaderId))
         {
             _alarm.Ring();
         }
@@ -172,7 +172,11 @@ internal sealed class DatabaseMember(
             bool isManaged = _options.IsManaged;
             await (isManaged ? StepAsync() : ReportDisabledAsync()).ConfigureAwait(false);
             _error.End();
-            return isManaged ? _member.PauseMs : MemberState.UsualPauseMs;
+
+            // A read replica gets a new state with the answer.
+            return !isManaged ? MemberState.UsualPauseMs
+                : leader.IsReplica && !ReferenceEquals(leader.State, _seenState) ? 0
+                : _member.PauseMs;
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
@@ -189,12 +193,12 @@ internal sealed class DatabaseMember(
 
     private async Task StepAsync()
     {
-        if (_seenState?.Restart?.NodeId != state.Failover?.Restart?.NodeId)
+        if (_seenState?.Restart?.NodeId != leader.State?.Restart?.NodeId)
         {
             _checks.Repeat();
         }
 
-        (_hasReportedDisabled, _seenLeaderId, _seenState) = (false, node.LeaderId, state.Failover);
+        (_hasReportedDisabled, _seenLeaderId, _seenState) = (false, node.LeaderId, leader.State);
         _history!.Write(_seenState);
         while (true)
         {
@@ -208,7 +212,7 @@ internal sealed class DatabaseMember(
 
             _shown = input.Server;
             var answer = await leader.AskAsync(ask.Report, _stopping.Token).ConfigureAwait(false);
-            foreach (var last in _member.OnAnswer(answer, state.Failover))
+            foreach (var last in _member.OnAnswer(answer, leader.State))
             {
                 await ExecuteAsync(last).ConfigureAwait(false);
             }
@@ -237,7 +241,7 @@ internal sealed class DatabaseMember(
     {
         if (!IsIdle)
         {
-            var input = await ReadInputAsync(state.Failover).ConfigureAwait(false);
+            var input = await ReadInputAsync(leader.State).ConfigureAwait(false);
             var report = MemberReport.Of(SelfId, input) with { IsOff = true };
             await leader.AskAsync(report, _stopping.Token).ConfigureAwait(false);
             _hasReportedDisabled = true;

@@ -130,11 +130,16 @@ internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
     }
 
     /// <summary>Returns when it has begun: the caller's own server may be the first.</summary>
-    public async Task BeginRestartAsync(bool isForAll, CancellationToken token)
+    public Task BeginRestartAsync(bool isForAll, CancellationToken token)
     {
         var cluster = leader.Use((_, view) => view);
-        var (state, order) = await OnceHeardAsync(o => o.BeginRestart(isForAll, cluster), token)
-            .ConfigureAwait(false);
+        return ChangeAsync(o => o.BeginRestart(isForAll, cluster), token);
+    }
+
+    /// <summary>Returns when an order's state is agreed on.</summary>
+    public async Task ChangeAsync(Func<OperatorOrders, LeaderOrder> check, CancellationToken token)
+    {
+        var (state, order) = await OnceHeardAsync(check, token).ConfigureAwait(false);
         if (order.Proposal is not null)
         {
             await ProposeAsync(state, order).ConfigureAwait(false);

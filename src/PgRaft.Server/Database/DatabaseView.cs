@@ -31,6 +31,7 @@ internal sealed record DatabaseView(
     public string? WhyNoReplica =>
         !IsStandby ? "this server does not have the cluster's data"
         : Answer is null ? "this standby has no contact with its cluster"
+        : State.Replicas.Contains(SelfId) && HasDiverged ? "this replica has diverged"
         : Server.IsIncomplete || Server.Settings.Has(SettingsMarks.NoReads)
             ? "this standby takes no connections yet"
         : null;
@@ -46,10 +47,16 @@ internal sealed record DatabaseView(
         ? null
         : IsStandby && State.Quorums[^1].Counts(SelfId);
 
-    /// <summary>All members as the leader has heard them; without a leader, only this one.
+    /// <summary>All members and read replicas as the leader has heard them; without a leader,
+    /// only this one.
     /// </summary>
     public IReadOnlyList<DatabaseRow> Members =>
-        Current?.Members ?? [LocalRowOf(SelfId, "no leader answers")];
+        Current?.Members is null ? [LocalRowOf(SelfId, "no leader answers")] : LastRows;
+
+    /// <summary>The same as the leader has last told them, however long ago.</summary>
+    public IReadOnlyList<DatabaseRow> LastRows => LastAnswer.Replicas is { } replicas
+        ? [.. LastAnswer.Members ?? [], .. replicas]
+        : LastAnswer.Members ?? [];
 
     public DatabaseStatus Status => Current?.Status ?? new DatabaseStatus(
         DatabaseState.Unknown,
@@ -70,6 +77,9 @@ internal sealed record DatabaseView(
     private DatabaseAnswer? Current =>
         NowMs - AnsweredMs <= Math.Max(LeastStatusMs, Permits.LengthMs(State)) ? LastAnswer : null;
 
+    private bool HasDiverged => !State.History.Has(
+        new TimelineHistory([.. Server.Timelines.Select(Registered)]), Server.ReplayedLsn);
+
     private bool IsOurs => Server.SystemId == State.SystemId && !Server.IsRecovered;
 
     /// <summary>A member's row when no leader tells of it: only the own server is known.</summary>
@@ -79,10 +89,14 @@ internal sealed record DatabaseView(
             null, null, null, null, null, reason)
         : new DatabaseRow(
             nodeId,
-            Role == ServerRole.Primary && !IsPrimary
-                ? "fenced"
+            State.Replicas.Contains(nodeId) ? MemberRows.Replica
+                : Role == ServerRole.Primary && !IsPrimary ? "fenced"
                 : Role.ToString().ToLowerInvariant(),
             Server.Timeline == 0 ? null : Server.Timeline, null, null, null,
-            LastAnswer.Members?.FirstOrDefault(m => m.NodeId == SelfId)?.Address,
+            LastRows.FirstOrDefault(m => m.NodeId == SelfId)?.Address,
             $"{reason}; this member knows only its own server");
+
+    // History files tell no origins.
+    private Timeline Registered(Timeline own) =>
+        State.History.Timelines.FirstOrDefault(t => t with { Origin = 0 } == own, own);
 }

@@ -64,7 +64,21 @@ internal sealed record HostOptions
             3 * Node.HeartbeatIntervalMs,
             MaxElectionTimeoutMs);
         CheckRuntime();
+        CheckReplica();
         return this;
+    }
+
+    private void CheckReplica()
+    {
+        string? obstacle = !Node.IsReplica ? null
+            : Node.InitialCluster.Count > 0 ? "A read replica has no pgraft.initial_cluster"
+            : Node.ReplicaOf.Any(m => m.NodeId == Node.Self.NodeId)
+                ? "It lists this node; a read replica needs a pgraft.node_id of its own"
+            : null;
+        if (obstacle is not null)
+        {
+            throw Bad("replica_of", obstacle);
+        }
     }
 
     private void CheckRuntime()

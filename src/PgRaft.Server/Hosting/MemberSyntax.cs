@@ -71,6 +71,16 @@ internal static class MemberSyntax
     /// <param name="selfId">Must be in the list unless that is empty.</param>
     public static IReadOnlyList<MemberAddress> ParseInitialCluster(string list, int selfId)
     {
+        var members = ParseList(list);
+        return members.Count == 0 || members.Any(m => m.NodeId == selfId)
+            ? members
+            : throw InitialCluster(
+                list.Trim(Space), $"does not have node {Number(selfId)}, this node");
+    }
+
+    /// <summary>The same for any list of members.</summary>
+    public static IReadOnlyList<MemberAddress> ParseList(string list)
+    {
         list = list.Trim(Space);
         if (list.Length == 0)
         {
@@ -90,9 +100,7 @@ internal static class MemberSyntax
             members.Add(member);
         }
 
-        return members.Any(m => m.NodeId == selfId)
-            ? members
-            : throw InitialCluster(list, $"does not have node {Number(selfId)}, this node");
+        return members;
     }
 
     private static MemberAddress ParseMember(string text)

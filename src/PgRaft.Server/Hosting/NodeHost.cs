@@ -205,7 +205,9 @@ internal sealed class NodeHost : IAsyncDisposable
         _node = node;
         _watch = new LeadershipWatch(node);
         _heavy = new HeavyWork();
-        _databaseLeader = new DatabaseLeader(node, _state, _logger);
+        _databaseLeader = new DatabaseLeader(
+            node, _state, _logger,
+            _options.Node.IsReplica ? new ReplicaLink(node.AskMemberAsync, _options.Node) : null);
         var dispatcher = CreateDispatcher(node, _watch, _heavy, _databaseLeader);
         node.ForwardHandler = dispatcher.ExecuteForwardedAsync;
         _publisher.Attach(node);
@@ -236,7 +238,7 @@ internal sealed class NodeHost : IAsyncDisposable
         if (_database is { } database)
         {
             var member = new DatabaseMember(
-                node, _state, database, leader, _options.Node, _options.DatabaseDirectory,
+                node, database, leader, _options.Node, _options.DatabaseDirectory,
                 _latest.Database, _logger);
             member.Start();
             _databaseMember = member;
@@ -262,10 +264,12 @@ internal sealed class NodeHost : IAsyncDisposable
         IRaftNode node, LeadershipWatch watch, HeavyWork heavy, DatabaseLeader leader)
     {
         var identity = new NodeIdentity(_options.Node.Self.NodeId, _options.Node.Version);
-        var errors = new ClusterErrors(node, watch, identity.NodeId);
+        var errors = new ClusterErrors(node, watch, identity.NodeId, leader.IsReplica);
         var router = new LeaderRouter(node, watch, errors);
         var proposals = new ProposalRouter(node, watch, errors, new RequestSession(_state));
         var orders = new DatabaseOrders(node, leader, () => _databaseMember, router, identity);
+        var replicas = new ReplicaRequests(node, leader, orders);
+        node.ReplicaHandler = replicas.ReportAsync;
         var routes = new RequestRoutes(
             new ClusterRequests(node, router, errors, _settings, identity, leader),
             new LogRequests(node, _state, proposals, router, errors, _settings, heavy, identity),
@@ -274,7 +278,8 @@ internal sealed class NodeHost : IAsyncDisposable
             new HealthRequests(node, _findings),
             new DatabaseRequests(node, leader, () => _databaseMember, router),
             orders,
-            new SettingsRequests(node, leader, orders, router));
+            new SettingsRequests(node, leader, orders, router),
+            replicas);
         return new RequestDispatcher(
             routes.ToHandlers(),
             _counters,

@@ -141,7 +141,8 @@ internal static class PatroniJson
             row.Role == "primary" ? "leader" : row.Sync == "sync" ? "sync_standby" : "replica");
         json.WriteString("state", row.Role switch
         {
-            "standby" when row.LagSeconds is not null => "streaming",
+            "standby" or "replica" when row.LagSeconds is not null => "streaming",
+            "replica" => row.Address is null ? "unknown" : "running",
             "primary" or "standby" => "running",
             _ => row.Role,
         });

@@ -54,4 +54,5 @@ internal enum RequestCode
     ConfigStatus = 55,
     BeginRestart = 56,
     Restart = 57,
+    AddReplica = 58,
 }

@@ -7,7 +7,8 @@ using PgRaft.Core;
 
 namespace PgRaft.Server.Requests;
 
-internal sealed class ClusterErrors(IRaftNode node, LeadershipWatch watch, int selfId)
+internal sealed class ClusterErrors(
+    IRaftNode node, LeadershipWatch watch, int selfId, bool isReplica = false)
 {
     private const string MajorityHint =
         "A leader needs a majority of the members; check that they run and reach each other.";
@@ -15,6 +16,11 @@ internal sealed class ClusterErrors(IRaftNode node, LeadershipWatch watch, int s
     /// <summary>Throws unless the node holds a configuration and has not been removed.</summary>
     public void RequireCluster()
     {
+        if (isReplica)
+        {
+            throw OnReplica();
+        }
+
         var status = node.Status;
         if (RemovedFrom(status) is { } removed)
             throw removed;
@@ -28,6 +34,10 @@ internal sealed class ClusterErrors(IRaftNode node, LeadershipWatch watch, int s
                     + "pgraft_add_node().");
         }
     }
+
+    /// <summary>The error of a read replica, for whatever needs a member.</summary>
+    public static PgraftException OnReplica() => new(
+        StatusCode.WrongState, "this server is a read replica", null, "Run it on a member.");
 
     /// <summary>The error of a node that was removed from its cluster; null = it was not.</summary>
     public static PgraftException? RemovedFrom(NodeStatus status) => status.RemovedIndex == 0

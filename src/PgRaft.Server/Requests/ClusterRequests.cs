@@ -24,6 +24,11 @@ internal sealed class ClusterRequests(
     public async ValueTask InitAsync(RequestContext context, ResponseBuilder response)
     {
         context.Arguments(0).End();
+        if (database.IsReplica)
+        {
+            throw ClusterErrors.OnReplica();
+        }
+
         await node.BootstrapAsync(context.Token).ConfigureAwait(false);
         response.Rows(1).Bool(true);
     }
@@ -150,6 +155,11 @@ internal sealed class ClusterRequests(
         errors.RequireCluster();
         errors.RequireLeader("add node");
         CheckAddressIsFree(member);
+        if (IsReplica(member.NodeId))
+        {
+            throw WrongState($"node {Id(member.NodeId)} is a read replica");
+        }
+
         var relay = new ProgressRelay(context, member.NodeId);
         try
         {
@@ -187,6 +197,11 @@ internal sealed class ClusterRequests(
     {
         errors.RequireCluster();
         errors.RequireLeader("remove node");
+        if (IsReplica(nodeId))
+        {
+            return RemoveReplicaAsync(nodeId, context, response);
+        }
+
         CheckIsRemovable(nodeId);
         database.CheckIsRemovable(nodeId);
 
@@ -210,6 +225,17 @@ internal sealed class ClusterRequests(
 
         AnswerChange(response);
     }
+
+    // The number of members stays, and gives no cause for a warning.
+    private async ValueTask RemoveReplicaAsync(
+        int nodeId, RequestContext context, ResponseBuilder response)
+    {
+        await new DatabaseOperator(database, "")
+            .ChangeAsync(o => o.RemoveReplica(nodeId), context.Token).ConfigureAwait(false);
+        response.Rows(2).Bool(true).Int32(null);
+    }
+
+    private bool IsReplica(int nodeId) => database.State?.Replicas.Contains(nodeId) == true;
 
     // The size, so that whoever asked can be warned of a bad one.
     private void AnswerChange(ResponseBuilder response) =>

@@ -36,7 +36,7 @@ internal sealed class DatabaseRequests(
         isLastKnown = isLastKnown && arguments.ReadBool();
         arguments.End();
         return isLastKnown
-            ? WriteAsync(response, member()?.View?.LastAnswer.Members ?? [])
+            ? WriteAsync(response, member()?.View?.LastRows ?? [])
             : GetCurrentAsync(context, response);
     }
 
@@ -148,6 +148,13 @@ internal sealed class DatabaseRequests(
     private async ValueTask GetCurrentAsync(RequestContext context, ResponseBuilder response)
     {
         var own = context.IsForwarded ? null : member()?.View;
+        if (leader.IsReplica)
+        {
+            leader.RequireManaged();
+            await WriteAsync(response, own?.Members ?? []).ConfigureAwait(false);
+            return;
+        }
+
         if (own is null || !HasNoMajority)
         {
             try

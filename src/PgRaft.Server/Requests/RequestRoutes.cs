@@ -28,7 +28,7 @@ internal enum RequestKind
 internal sealed record RequestRoutes(
     ClusterRequests Cluster, LogRequests Log, KvRequests Kv, RecoveryRequests Recovery,
     HealthRequests Health, DatabaseRequests Database, DatabaseOrders Orders,
-    SettingsRequests Settings)
+    SettingsRequests Settings, ReplicaRequests Replicas)
 {
     private static readonly Dictionary<RequestCode, Route> Table = new()
     {
@@ -82,6 +82,7 @@ internal sealed record RequestRoutes(
         [RequestCode.ConfigStatus] = new(h => h.Settings.GetStatusAsync, Forwardable),
         [RequestCode.BeginRestart] = new(h => h.Settings.BeginRestartAsync, Write | Forwardable),
         [RequestCode.Restart] = new(h => h.Settings.GetRestartAsync, Forwardable),
+        [RequestCode.AddReplica] = new(h => h.Replicas.AddAsync, Write | Forwardable),
     };
 
     public static bool Is(RequestCode code, RequestKind kind) =>

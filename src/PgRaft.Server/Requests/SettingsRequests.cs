@@ -47,9 +47,8 @@ internal sealed class SettingsRequests(
         ReadAsync(context, response, (machine, state, cluster) =>
         {
             response.Rows(4);
-            foreach (var (id, reported) in
-                new OperatorOrders(machine, state, cluster.Members, DatabaseLeader.NowMs)
-                    .GetSettings())
+            var heard = new OperatorOrders(machine, state, cluster.Members, DatabaseLeader.NowMs);
+            foreach (var (id, reported) in heard.GetSettings().Concat(heard.GetReplicaSettings()))
             {
                 var own = reported?.IsOf(state) == true ? reported : null;
                 response.Int32(id).Text(own switch
@@ -80,10 +79,10 @@ internal sealed class SettingsRequests(
         RequestContext context, ResponseBuilder response, string? role,
         Func<DatabaseOperator, Task> order)
     {
-        RequireRelease(leader.IsLeaderCurrent);
+        leader.RequireRelease(leader.IsLeaderCurrent);
         return orders.OrderAsync(context, response, role, async o =>
         {
-            RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
+            leader.RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
             await order(o).ConfigureAwait(false);
             response.Rows(1).Bool(true);
         });
@@ -94,27 +93,16 @@ internal sealed class SettingsRequests(
         Action<LeaderState, FailoverState, ClusterView> write)
     {
         context.Arguments(0).End();
-        RequireRelease(leader.IsLeaderCurrent);
+        leader.RequireRelease(leader.IsLeaderCurrent);
         return router.ExecuteAsync(context, response, async () =>
         {
             await node.ReadBarrierAsync(context.Token).ConfigureAwait(false);
-            RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
+            leader.RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
             leader.Use((machine, cluster) =>
             {
                 write(machine, cluster.State!, cluster);
                 return true;
             });
         });
-    }
-
-    private void RequireRelease(bool isKnown)
-    {
-        leader.RequireManaged();
-        if (!isKnown)
-        {
-            throw new PgraftException(
-                StatusCode.WrongState, "no leader knows that all members run release 1.2", null,
-                "Finish the upgrade, or wait for a leader.");
-        }
     }
 }

@@ -39,6 +39,7 @@ internal sealed class NodeSettings(IReadOnlyDictionary<string, string> given)
                 ListenPort = Number("listen_port", 0),
                 DataDirectory = dataDirectory,
                 InitialCluster = MemberSyntax.ParseInitialCluster(Text("initial_cluster"), NodeId),
+                ReplicaOf = MemberSyntax.ParseList(Text("replica_of")),
                 ElectionTimeoutMs = Number("election_timeout", 1000, Milliseconds),
                 HeartbeatIntervalMs = Number("heartbeat_interval", 100, Milliseconds),
                 SecretFile = IsOn("auth_enabled") ? secretFile : null,

@@ -34,6 +34,13 @@ internal sealed class LossyNode(IRaftNode inner) : IRaftNode
     public ForwardHandler? ForwardHandler
     { get => inner.ForwardHandler; set => inner.ForwardHandler = value; }
 
+    public ForwardHandler? ReplicaHandler
+    { get => inner.ReplicaHandler; set => inner.ReplicaHandler = value; }
+
+    public ValueTask<ReadOnlyMemory<byte>> AskMemberAsync(
+        MemberAddress member, ReadOnlyMemory<byte> request, CancellationToken token) =>
+        inner.AskMemberAsync(member, request, token);
+
     /// <summary>Loses the next answer, once something was done after the leader gave it.</summary>
     public void LoseNextAnswer(Func<Task> then) => Volatile.Write(ref _beforeLoss, then);
 

@@ -122,6 +122,12 @@ internal sealed class FakeNode : IRaftNode
 
     public ForwardHandler? ForwardHandler { get; set; }
 
+    public ForwardHandler? ReplicaHandler { get; set; }
+
+    public ValueTask<ReadOnlyMemory<byte>> AskMemberAsync(
+        MemberAddress member, ReadOnlyMemory<byte> request, CancellationToken token) =>
+        throw new NotSupportedException();
+
     public Task<PgraftException> Failure => _failure.Task;
 
     public NodeStatus Status

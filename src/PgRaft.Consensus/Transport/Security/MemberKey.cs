@@ -70,14 +70,17 @@ internal sealed partial class MemberKey
     /// </summary>
     public bool IsSettled => _state is { IsRequired: true } && Mode != KeyMode.Off;
 
-    /// <summary>Whether peers that do not prove the key are refused.</summary>
-    public bool IsRequired => IsSettled || (IsWanted
+    /// <summary>Whether peers that do not prove the key are refused. A read replica has no
+    /// members of release 1.1 to wait for.</summary>
+    public bool IsRequired => IsSettled
+        || (_options.IsReplica && Mode != KeyMode.Off && Keys.Count > 0) || (IsWanted
         && (HasMembers ? Awaited().Length == 0 : _wasMarked || Mode == KeyMode.On)
         && Keys.Count > 0);
 
     /// <summary>What keeps the port open although it should not be; null = nothing.</summary>
     public OpenPort? OpenPort =>
-        IsRequired || !HasMembers || !(IsWanted || _runtime().ManagesDatabase)
+        IsRequired || !(HasMembers || _options.IsReplica)
+        || !(IsWanted || _runtime().ManagesDatabase)
             ? null
             : new OpenPort(IsWanted ? Awaited() : []);
 

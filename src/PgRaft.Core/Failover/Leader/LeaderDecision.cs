@@ -130,12 +130,14 @@ public static class LeaderDecision
     }
 
     /// <summary>From where the WAL of the server that has just been appointed may differ from a
-    /// standby's on the same timeline; else null.</summary>
+    /// standby's on the same timeline; else null. No read replica is asked how much it has.
+    /// </summary>
     public static ulong? ResumesAt(FailoverState appointed, LeaderObservations seen) =>
         seen.Members.FirstOrDefault(
             m => m.NodeId == appointed.Primary && (m.IsRestarted || m.HasForeignWal))
             ?.Report?.AgreedLsn is { } lsn
-        && seen.Members.Any(m => m.Report?.Epoch != appointed.Epoch || m.Report?.AgreedLsn > lsn)
+        && (appointed.Replicas.Count > 0 || seen.Members.Any(
+            m => m.Report?.Epoch != appointed.Epoch || m.Report?.AgreedLsn > lsn))
             ? lsn
             : null;
 

@@ -54,6 +54,8 @@ public sealed class LeaderState
 
     internal MemberReports Reports { get; }
 
+    internal ReplicaReports Replicas { get; } = new();
+
     /// <summary>Hears a member. If that is a primary, a majority must have confirmed this leader
     /// since it asked: the Raft lease counts by a clock that stands still while a virtual machine
     /// does.</summary>
@@ -76,29 +78,35 @@ public sealed class LeaderState
             Permits.Grant(state.Epoch, permitMs, nowMs);
         }
 
-        var primary = Reports.Recent(state, state.Primary, nowMs) is
-        { Role: ServerRole.Primary, IsRestarted: false } heard && MemberReports.IsOurs(state, heard)
-            ? heard
-            : null;
-        return new DatabaseAnswer
+        return OfPrimary(state, report, last, nowMs) with
         {
             PermitEpoch = mayCommit ? state.Epoch : 0,
             PermitMs = permitMs,
-            PrimaryHost = primary?.Host,
-            PrimaryPort = primary?.Port ?? 0,
-            PrimaryTimeline = primary?.Timeline,
-            PrimaryEndLsn = primary?.EndLsn ?? 0,
-            PrimaryOldestLsn = primary?.OldestLsn ?? 0,
-            IsPrimaryReady = primary?.HasCheckpoint ?? false,
-            CatchUpLsn = last is { Report.IsRestored: true, HeardMs: var sinceMs }
-                && state.Phase == EpochPhase.Running && report.Epoch == state.Epoch
-                && Reports[state.Primary]?.HeardMs >= sinceMs
-                ? primary?.EndLsn ?? 0
-                : 0,
             MayRestartForRejoin = report.WantsToRejoin
                 && _rejoins.Approve(state, cluster.Members, report.NodeId, nowMs),
-            Tokens = Reports.Tokens,
-            Revision = state.Revision,
+            Tokens = Replicas.TokensWith(Reports.Tokens, state),
+            FedReplicas = Replicas.Fed(state, nowMs),
+        };
+    }
+
+    /// <summary>Hears a read replica. It never gets a permit, and nobody needs it to stay.
+    /// </summary>
+    /// <returns>Null if the node is none.</returns>
+    public DatabaseAnswer? OnReplicaReport(DatabaseReport report, ClusterView cluster, long nowMs)
+    {
+        if (cluster.State is not { } state || !state.Replicas.Contains(report.NodeId)
+            || cluster.Members.Contains(report.NodeId))
+        {
+            return null;
+        }
+
+        Replicas.Add(report, nowMs);
+        var answer = OfPrimary(state, report, null, nowMs);
+        return answer with
+        {
+            CatchUpLsn = report.IsRestored ? answer.PrimaryEndLsn : 0,
+            MayRestartForRejoin = true,
+            IsRestartDue = Replicas.IsRestartDue(state, report, nowMs),
         };
     }
 
@@ -163,6 +171,30 @@ public sealed class LeaderState
             History = new TimelineHistory(report.Timeline),
             EndLsn = report.EndLsn,
         });
+
+    private DatabaseAnswer OfPrimary(
+        FailoverState state, DatabaseReport report, HeardReport? last, long nowMs)
+    {
+        var primary = Reports.Recent(state, state.Primary, nowMs) is
+        { Role: ServerRole.Primary, IsRestarted: false } heard && MemberReports.IsOurs(state, heard)
+            ? heard
+            : null;
+        return new DatabaseAnswer
+        {
+            PrimaryHost = primary?.Host,
+            PrimaryPort = primary?.Port ?? 0,
+            PrimaryTimeline = primary?.Timeline,
+            PrimaryEndLsn = primary?.EndLsn ?? 0,
+            PrimaryOldestLsn = primary?.OldestLsn ?? 0,
+            IsPrimaryReady = primary?.HasCheckpoint ?? false,
+            CatchUpLsn = last is { Report.IsRestored: true, HeardMs: var sinceMs }
+                && state.Phase == EpochPhase.Running && report.Epoch == state.Epoch
+                && Reports[state.Primary]?.HeardMs >= sinceMs
+                ? primary?.EndLsn ?? 0
+                : 0,
+            Revision = state.Revision,
+        };
+    }
 
     // Notes when the state has changed.
     private void Follow(FailoverState? state, long nowMs)

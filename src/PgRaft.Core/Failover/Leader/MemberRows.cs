@@ -7,10 +7,12 @@ namespace PgRaft.Core.Failover;
 /// <summary>Puts what the leader has heard into words.</summary>
 public static class MemberRows
 {
-    internal const int StalledMs = 1000;
+    /// <summary>The role of a read replica, whatever its server does.</summary>
+    public const string Replica = "replica";
 
-    private const string Silent = "it has not reported recently";
-    private const string Off = "\"pgraft.manage_replication\" is off on it";
+    internal const int StalledMs = 1000;
+    internal const string Silent = "it has not reported recently";
+    internal const string Off = "\"pgraft.manage_replication\" is off on it";
     private const string Restored =
         "it was restored from a backup, and may lack acknowledged commits until it has caught up";
 
@@ -58,6 +60,15 @@ public static class MemberRows
                 ? "takes over"
                 : TroubleOf(reports, state, nodeId, nowMs) ?? waiting,
             report.ApiUrl);
+    }
+
+    /// <summary>The rows of the read replicas; null = there are none.</summary>
+    public static DatabaseRow[]? OfReplicas(LeaderState leader, FailoverState state, long nowMs)
+    {
+        ulong end = leader.Reports.Recent(state, state.Primary, nowMs)?.EndLsn ?? 0;
+        return state.Replicas.Count == 0
+            ? null
+            : [.. state.Replicas.Select(id => leader.Replicas.RowOf(state, id, end, nowMs))];
     }
 
     /// <summary>What is wrong with a member's server; null = nothing.</summary>

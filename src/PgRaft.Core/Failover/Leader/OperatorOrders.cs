@@ -7,6 +7,7 @@ public readonly struct OperatorOrders(
     LeaderState leader, FailoverState state, IReadOnlyList<int> members, long nowMs)
 {
     private const string Requested = "as requested";
+    private const int SendersOfCopy = 2;
 
     /// <summary>Whether the primary's commits wait for as many standbys as strict mode promises, or
     /// it has no permit to acknowledge any.</summary>
@@ -41,6 +42,7 @@ public readonly struct OperatorOrders(
                     ? "no standby can take over now"
                     : $"node {targetId} cannot take over now",
                 state.Witnesses.Contains(targetId) ? "It is a witness, and has no server."
+                : state.Replicas.Contains(targetId) ? "It is a read replica, and is never promoted."
                 : members.Contains(targetId)
                     && MemberRows.TroubleOf(leader.Reports, state, targetId, nowMs) is { } trouble
                     ? $"Node {targetId}: {trouble}."
@@ -157,6 +159,52 @@ public readonly struct OperatorOrders(
                 StatusCode.WrongState, $"no server was restarted: {obstacle}", null,
                 "See pgraft.cluster and pgraft.config_status, or restart the servers by hand.")
             : LeaderOrder.Propose(state, state with { Restart = plan }, null);
+    }
+
+    /// <summary>The same as <see cref="GetSettings"/> for the read replicas.</summary>
+    public (int NodeId, SettingsState? Settings)[] GetReplicaSettings()
+    {
+        var (replicas, present, atMs) = (leader.Replicas, state, nowMs);
+        return [.. state.Replicas.Select(id => (id, replicas.Recent(present, id, atMs)?.Settings))];
+    }
+
+    /// <summary>Lets a node follow as a read replica.</summary>
+    /// <param name="nodeId">Its own.</param>
+    /// <param name="senders">WAL senders, and as many slots, that a server has.</param>
+    /// <returns>No proposal if it is one already.</returns>
+    public LeaderOrder AddReplica(int nodeId, int senders)
+    {
+        if (state.Replicas.Contains(nodeId))
+        {
+            return default;
+        }
+
+        // Replicas must not take the senders that standbys need after a failover, or for a copy.
+        int needed = members.Count - state.Witnesses.Count + state.Replicas.Count + SendersOfCopy;
+        (string Detail, string? Hint)? obstacle =
+            members.Contains(nodeId) || state.Quorums.Any(
+                q => q.Primary == nodeId || q.Standbys.Contains(nodeId))
+                ? ("It is a member, or commits still depend on it.", "Choose another node id.")
+            : state.Replicas.Count == FailoverState.MostReplicas
+                ? ($"A cluster has at most {FailoverState.MostReplicas}.", null)
+            : senders < needed
+                ? ($"All servers then need {needed} WAL senders and slots; this one has {senders}.",
+                    "Raise \"max_wal_senders\" and \"max_replication_slots\" first.")
+            : null;
+        RequireSteady();
+        return obstacle is var (detail, hint)
+            ? throw new PgraftException(
+                StatusCode.WrongState, $"node {nodeId} cannot become a read replica", detail, hint)
+            : LeaderOrder.Propose(
+                state, state with { Replicas = [.. state.Replicas.Append(nodeId).Order()] }, null);
+    }
+
+    /// <summary>The leader answers it no more, and its slot goes.</summary>
+    public LeaderOrder RemoveReplica(int nodeId)
+    {
+        RequireSteady();
+        return LeaderOrder.Propose(
+            state, state with { Replicas = [.. state.Replicas.Where(id => id != nodeId)] }, null);
     }
 
     /// <summary>Refuses to remove a primary that a standby could replace in order.</summary>

@@ -103,7 +103,7 @@ internal sealed class Joining(Roles roles, Draining draining)
             return null;
         }
 
-        if (StandbyRestart.IsOrdered(turn, selfId))
+        if (StandbyRestart.IsOrdered(turn, selfId) || turn.Answer.IsRestartDue)
         {
             return Restart(turn, JoinKind.Follow);
         }

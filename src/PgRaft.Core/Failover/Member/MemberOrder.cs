@@ -33,6 +33,12 @@ public sealed record RoleSettings(long Epoch, int Upstream = 0, SyncQuorum? Quor
 
     /// <summary>Node ids of those whose WAL is kept while they are unreachable.</summary>
     public IReadOnlyList<int> Members { get; init; } = [];
+
+    /// <summary>The same for read replicas, within a limit.</summary>
+    public IReadOnlyList<int> Replicas { get; init; } = [];
+
+    /// <summary>The connection leads to a standby of that primary.</summary>
+    public bool IsFed { get; init; }
 }
 
 /// <summary>One thing to be done.</summary>

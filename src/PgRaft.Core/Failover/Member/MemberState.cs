@@ -10,6 +10,9 @@
 // hears of it. And a server that has started may have any data: a report holds only until then, and
 // a primary never resumes its epoch. It is compared with the standbys, and appointed again.
 //
+// A read replica takes the steps of a standby. No state names it as the primary, and the leader
+// counts none of its reports.
+//
 // Threading: one caller; no I/O, no clock. Failure: an order that fails becomes the member's note,
 // and is given again in the next turn. Without turns the permit ends by itself.
 namespace PgRaft.Core.Failover;
@@ -25,6 +28,9 @@ public sealed class MemberState
 
     // What others wait for is done by then, or waits for something itself.
     private const int BusyLimitMs = 30_000;
+
+    // Nobody waits for a read replica, and the leader has more urgent reports.
+    private const int ReplicaPauseMs = 100;
 
     // A permit outlasts three turns without an answer.
     private const int TurnsPerFailover = 6;
@@ -42,6 +48,7 @@ public sealed class MemberState
     private readonly RecordChanges _changes;
     private readonly Joining _joining;
     private readonly CleanStop _cleanStop;
+    private readonly Feeding? _feeding;
     private FailoverState? _state;
     private long _stateSinceMs;
     private Move _move;
@@ -55,9 +62,10 @@ public sealed class MemberState
     private MemberToken[]? _tokens;
 
     /// <summary>For a worker that has just started.</summary>
-    public MemberState(int selfId)
+    public MemberState(int selfId, bool isReplica = false)
     {
         _selfId = selfId;
+        _feeding = isReplica ? new Feeding() : null;
         _changes = new RecordChanges(selfId);
         _joining = new Joining(_roles, _draining);
         _cleanStop = new CleanStop(_roles);
@@ -96,6 +104,12 @@ public sealed class MemberState
             // The role names the members that have slots.
             _inForce = input.State?.Witnesses.Count == _state?.Witnesses.Count ? _inForce : null;
             (_state, _stateSinceMs) = (input.State, nowMs);
+        }
+
+        if (_inForce is not null && input.State is { Phase: EpochPhase.Running } running
+            && _roles.Last?.Replicas.SequenceEqual(ReplicasOf(running, input.Members)) == false)
+        {
+            _inForce = null;
         }
 
         var move = _failure is null
@@ -280,10 +294,12 @@ public sealed class MemberState
             return restart;
         }
 
-        return MoveOf(step, turn, input.Members, isJoining);
+        return step == MemberStep.Wait && isJoining
+            ? KeepFollowing(turn, input.Settings.Zone)
+            : MoveOf(step, turn, input.Members);
     }
 
-    private Move MoveOf(MemberStep step, in Turn turn, IReadOnlyList<int> members, bool isJoining)
+    private Move MoveOf(MemberStep step, in Turn turn, IReadOnlyList<int> members)
     {
         var (state, record) = (turn.State, turn.Record);
         return step switch
@@ -298,7 +314,7 @@ public sealed class MemberState
                 new Move(MemberPhase.Promoting, RecordChanges.Register(turn), IsBusy: true),
             MemberStep.ApplyQuorum =>
                 new Move(MemberPhase.Primary, ApplyQuorum(turn, members)),
-            MemberStep.Wait => isJoining ? KeepFollowing(turn) : Wait(turn),
+            MemberStep.Wait => Wait(turn),
             _ => _joining.Next(turn, step),
         };
     }
@@ -321,9 +337,10 @@ public sealed class MemberState
 
     // The primary's address or this member's settings may have changed, or another release or
     // ALTER SYSTEM has written the role.
-    private Move KeepFollowing(in Turn turn) => new(
+    private Move KeepFollowing(in Turn turn, string? zone) => new(
         MemberPhase.Following,
-        Answer.PrimaryHost is { } host && Joining.Follower(turn, host) is var role
+        Answer.PrimaryHost is { } host && Joining.Follower(turn, host) is var direct
+            && (_feeding?.RoleOf(turn, direct, zone) ?? direct) is var role
             && !(_roles.IsLast(role) && turn.Server.IsReceiving)
             ? _roles.Set(role, turn.NowMs)
             : null);
@@ -403,7 +420,13 @@ public sealed class MemberState
         new(state.Epoch, _selfId, quorum)
         {
             Members = [.. members.Except(state.Witnesses).Where(id => id != _selfId)],
+            Replicas = ReplicasOf(state, members),
         };
+
+    private int[] ReplicasOf(FailoverState state, IReadOnlyList<int> members) =>
+        state.Replicas.Count == 0
+            ? []
+            : [.. state.Replicas.Except(members).Except(Answer.FedReplicas ?? [])];
 
     private MemberOrder.Ask Ask(in MemberInput input, bool isHeld, long nowMs)
     {
@@ -411,6 +434,11 @@ public sealed class MemberState
         if (!isHeld && _move.Phase != MemberPhase.Joining)
         {
             _draining.Reset();
+        }
+
+        if (_move.Phase != MemberPhase.Following)
+        {
+            _feeding?.Reset();
         }
 
         var plain = MemberReport.Of(_selfId, input);
@@ -443,12 +471,15 @@ public sealed class MemberState
             Note = _move.Note,
             Unfit = _fitness.Judge(server, _roles.Last, nowMs),
             Waiting = nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null,
+            FeederId = _feeding?.FeederId ?? 0,
+            GetsWal = _move.Phase == MemberPhase.Following
+                && _feeding?.GetsWal(server, nowMs) == true,
         };
         _asked = (
             nowMs, report.Epoch, report.ReportedEpoch, report is { Note: null, IsRestarted: false },
             isHeld);
         PauseMs = server.IsEnding || (_move.IsBusy && nowMs - _stateSinceMs < BusyLimitMs)
-            ? BusyPauseMs
+            ? (_feeding is null ? BusyPauseMs : ReplicaPauseMs)
             : IdlePauseMs(state);
         (_failure, _hasOrderedRestart) = (null, false);
         _draining.EndTurn();

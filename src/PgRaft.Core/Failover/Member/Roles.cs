@@ -14,8 +14,8 @@ internal sealed class Roles
     public RoleSettings? Last => _last;
 
     public bool IsLast(RoleSettings role) => _last is not null
-        && role with { Members = _last.Members } == _last
-        && role.Members.SequenceEqual(_last.Members);
+        && role with { Members = _last.Members, Replicas = _last.Replicas } == _last
+        && role.Members.SequenceEqual(_last.Members) && role.Replicas.SequenceEqual(_last.Replicas);
 
     /// <summary>Null if it was ordered a moment ago.</summary>
     public MemberOrder? Set(RoleSettings role, long nowMs)
