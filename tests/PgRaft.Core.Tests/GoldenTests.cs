@@ -171,6 +171,15 @@ public class GoldenTests
     }
 
     [Fact]
+    public void Read_replicas_keep_their_format()
+    {
+        Command.TryDecode(Golden("failover_replicas_v4"), out var command);
+        Assert.True(FailoverStateFormat.TryDecode(command.Value, out var state));
+        Assert.Equal([6, 263], state.Replicas);
+        AssertGolden("failover_replicas_v4", CommandEncoder.Failover(state, 4));
+    }
+
+    [Fact]
     public void Snapshot_with_failover_state()
     {
         var restored = Machines.Restored(Golden("snapshot_v3"));

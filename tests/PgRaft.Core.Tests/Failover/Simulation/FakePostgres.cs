@@ -96,6 +96,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     public FakeSettings Settings { get; } = new();
 
+    /// <summary>The read replicas that have a slot here.</summary>
+    public IReadOnlyList<int> KeptReplicas => _role.Replicas;
+
     public bool IsRejoining => _rejoin is not null && node.IsOn;
 
     private int Id => node.Id;
@@ -201,7 +204,8 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
                 return;
             }
 
-            if ((_role.Epoch, _role.Upstream) != (_roleInForce.Epoch, _roleInForce.Upstream))
+            if ((_role.Epoch, _role.Upstream) != (_roleInForce.Epoch, _roleInForce.Upstream)
+                || (node.IsReplica && _role.Connection != _roleInForce.Connection))
             {
                 Disconnect();
             }
@@ -397,8 +401,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
             return false;
         }
 
-        var primary = cluster[_roleInForce.Upstream].Server;
-        bool isAdmitted = primary is { Role: ServerRole.Primary, IsClosed: false }
+        var primary = cluster[_roleInForce.Connection.Value.Port].Server;
+        bool isAdmitted = _roleInForce.IsFed ? primary.Feeds(node, _roleInForce.Epoch, Wal)
+            : primary is { Role: ServerRole.Primary, IsClosed: false }
             && SimulatedCluster.CanReach(node, cluster[primary.Id])
             && (primary.Permit.IsOpen || primary.Permit.Epoch == _roleInForce.Epoch)
             && (primary._tokens.Count == 0 || primary._tokens.Contains(new(Id, _token)))
@@ -417,6 +422,10 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         primary._standbys.Add(this);
         return true;
     }
+
+    private bool Feeds(Node replica, long epoch, FakeWal wal) =>
+        Role == ServerRole.Standby && !IsClosed && SimulatedCluster.CanReach(replica, node)
+        && _roleInForce.Epoch == epoch && _roleInForce.Upstream != 0 && wal.EndLsn <= Wal.EndLsn;
 
     private void Disconnect()
     {

@@ -87,7 +87,7 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
     /// <summary>Calls back on the asking machine, with null if there is no answer.</summary>
     public void Ask(Node node, DatabaseReport report, Action<DatabaseAnswer?, Node?> done)
     {
-        var leader = node.Leader;
+        var leader = node.IsReplica ? Leader : node.Leader;
         if (leader is null || !SimulatedCluster.CanReach(node, leader.Node))
         {
             node.After(leader is null ? 0 : AskLimitMs, () => done(null, null));
@@ -96,6 +96,12 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
 
         int thereMs = cluster.Delay();
         int backMs = cluster.Delay();
+        if (node.IsReplica)
+        {
+            _clock.After(thereMs, () => AnswerReplica(node, leader, report, backMs, done));
+            return;
+        }
+
         _clock.After(thereMs, () =>
         {
             bool isAnswered = leader.BelievesItLeads && !leader.Node.IsFrozen
@@ -136,6 +142,29 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
 
     public DatabaseStatus GetStatus() =>
         Leader!.Machine!.GetStatus(Leader.Node.State!, ViewOf(Leader), _clock.NowMs);
+
+    private void AnswerReplica(
+        Node node, FakeLeader leader, DatabaseReport report, int backMs,
+        Action<DatabaseAnswer?, Node?> done)
+    {
+        var (state, worker) = (leader.Node.State, node.Member);
+        var answer = IsConfirmed(leader)
+            && MachineOf(leader).OnReplicaReport(report, ViewOf(leader), _clock.NowMs) is { } given
+            ? given with
+            {
+                Members =
+                [
+                    .. cluster.Ids.Select(
+                        id => MemberRows.Of(leader.Machine!, state!, id, _clock.NowMs)),
+                ],
+            }
+            : null;
+        node.After(backMs, () =>
+        {
+            node.State = answer is null || node.Member != worker ? node.State : state;
+            done(answer, leader.Node);
+        });
+    }
 
     private bool IsConfirmed(FakeLeader leader) =>
         leader == Leader && leader.BelievesItLeads && HasMajority(leader.Node);

@@ -30,6 +30,7 @@ internal sealed class Invariants(SimulatedCluster cluster)
     public void OnPermit(Node node)
     {
         var server = node.Server;
+        Require(!node.IsReplica, "a read replica has a permit");
         foreach (var other in cluster.Nodes)
         {
             Require(
@@ -87,7 +88,9 @@ internal sealed class Invariants(SimulatedCluster cluster)
     public void OnRejoin(Node node)
     {
         int away = cluster.Nodes.Count(n => n == node || n.Server.IsRejoining);
-        Require(away * 2 < cluster.Nodes.Count, "rewinds and copies take the majority away");
+        Require(
+            node.IsReplica || away * 2 < cluster.Nodes.Count,
+            "rewinds and copies take the majority away");
         Require(!node.Server.IsDelayed, "a delayed standby is replaced");
     }
 }

@@ -34,6 +34,9 @@ internal sealed class Node
     /// <summary>Its server never starts.</summary>
     public bool IsWitness { get; init; }
 
+    /// <summary>It is outside Raft, and gets the state with the leader's answer.</summary>
+    public bool IsReplica { get; init; }
+
     public int Priority { get; set; } = 1;
 
     public string? Zone { get; set; }
@@ -111,9 +114,9 @@ internal sealed class Node
     {
         if (Member is null && (IsWitness ? IsOn : Server.Role is not null))
         {
-            var member = Member = new MemberState(Id);
+            var member = Member = new MemberState(Id, IsReplica);
             _checks = new UpstreamChecks(Id);
-            (Contact, State) = (new PrimaryContact(), _cluster.Raft.OldState());
+            (Contact, State) = (new PrimaryContact(), IsReplica ? null : _cluster.Raft.OldState());
             Later(member, _clock.Between(10, 200), () => Step(member, State, 0));
         }
     }

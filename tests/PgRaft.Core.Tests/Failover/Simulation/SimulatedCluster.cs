@@ -50,6 +50,9 @@ internal sealed class SimulatedCluster
 
     public IReadOnlyList<Node> Nodes => _nodes;
 
+    /// <summary>They are not among the nodes.</summary>
+    public List<Node> Replicas { get; } = [];
+
     public FailoverState? State => Raft.State;
 
     public Node Primary => this[State!.Primary];
@@ -68,7 +71,18 @@ internal sealed class SimulatedCluster
 
     public bool IsTracing => _trace is not null;
 
-    public Node this[int id] => _nodes[id - 1];
+    public Node this[int id] =>
+        id <= _nodes.Length ? _nodes[id - 1] : Replicas[id - _nodes.Length - 1];
+
+    public Node AddReplica(string? zone = null)
+    {
+        var node = new Node(this, _nodes.Length + Replicas.Count + 1) { IsReplica = true };
+        Replicas.Add(node);
+        node.Zone = zone;
+        node.Start();
+        Order(o => o.AddReplica(node.Id, senders: 10));
+        return node;
+    }
 
     public int NextNumber() => ++_number;
 
@@ -194,6 +208,7 @@ internal sealed class SimulatedCluster
             }
         }
 
+        Replicas.FindAll(r => !r.IsFrozen).ForEach(r => r.Server.Tick());
         Raft.Tick();
         Clock.After(Clock.Between(20, 80), Tick);
     }

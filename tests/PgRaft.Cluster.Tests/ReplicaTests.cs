@@ -1,0 +1,194 @@
+// Read replicas on real servers, set up with SQL and postgresql.conf as docs/replicas.md says.
+using System.Diagnostics;
+using System.Net;
+
+using Npgsql;
+
+using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
+
+namespace PgRaft.Cluster.Tests;
+
+[Trait("Category", "slow")]
+public sealed class ReplicaTests : ServerTest
+{
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
+
+    private readonly Dictionary<int, int> _httpPorts = [];
+
+    [Fact]
+    public async Task One_that_was_ahead_is_rewound_and_one_that_is_promoted_may_not_commit()
+    {
+        await using var cluster = await ManagedCluster.StartAsync();
+        var old = cluster.Servers[1];
+        var replica = await AddAsync(cluster, old, 4);
+        await UntilShownAsync(replica, 4);
+        await UntilHttpAsync(replica, HttpStatusCode.OK);
+        var refusal = await Assert.ThrowsAsync<PostgresException>(
+            () => replica.ExecuteAsync("SELECT pgraft_switchover()"));
+        Assert.Contains("read replica", refusal.MessageText, StringComparison.Ordinal);
+
+        // Only the replica gets this row.
+        await old.ExecuteAsync("SELECT pgraft_configure_failover('async')");
+        await CutOffStandbysAsync(old);
+        await old.ExecuteAsync("INSERT INTO probe VALUES (-1)");
+        await UntilAsync(replica, "EXISTS (SELECT FROM probe WHERE i = -1)");
+        await old.KillAsync();
+        var next = await cluster.PrimaryAsync(Patience);
+        await UntilFollowsAsync(next, 2, replica);
+        await UntilAsync(replica, "NOT EXISTS (SELECT FROM probe WHERE i = -1)");
+
+        await Record.ExceptionAsync(() => replica.ExecuteAsync("SELECT pg_promote()"));
+        await Assert.ThrowsAnyAsync<NpgsqlException>(
+            () => replica.ExecuteAsync("INSERT INTO probe VALUES (-2)"));
+        await UntilFollowsAsync(next, 3, replica);
+
+        await next.ExecuteAsync("SELECT pgraft_remove_node(pgraft_node(4))");
+        await UntilHttpAsync(replica, HttpStatusCode.ServiceUnavailable);
+        await UntilAsync(next, "NOT EXISTS (SELECT FROM pgraft.cluster WHERE node_id = 4)");
+    }
+
+    [Fact]
+    public async Task A_standby_of_its_zone_feeds_it_and_it_takes_a_higher_limit()
+    {
+        await using var cluster = await ManagedCluster.StartAsync(
+            configure: s => s.Settings["pgraft.zone"] = $"z{s.NodeId}");
+        var primary = cluster.Servers[1];
+        var replica = await AddAsync(cluster, primary, 4, s => s.Settings["pgraft.zone"] = "z2");
+        await UntilAsync(
+            replica,
+            "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' "
+                + $"AND sender_port = {cluster.Servers[2].Port})");
+        await UntilFollowsAsync(primary, 2, replica);
+        await UntilAsync(
+            primary, "NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'pgraft_4')");
+
+        await primary.ExecuteAsync("SELECT pgraft_set_config('max_connections', '70')");
+        await UntilAsync(primary, "pgraft_begin_restart()");
+        await UntilAsync(primary, "(SELECT state = 'finished' FROM pgraft.restart)");
+
+        await UntilAsync(replica, "current_setting('max_connections') = '70'");
+        await UntilFollowsAsync(await cluster.PrimaryAsync(Patience), 3, replica);
+    }
+
+    [Fact]
+    public async Task The_slot_of_one_that_is_down_is_given_up()
+    {
+        await using var cluster = await ManagedCluster.StartAsync(1, s =>
+            (s.Settings["max_wal_size"], s.Settings["min_wal_size"]) = ("32MB", "32MB"));
+        const string HasSlot =
+            "EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'pgraft_2')";
+        var primary = cluster.Servers[1];
+        var replica = await AddAsync(cluster, primary, 2);
+        await UntilAsync(primary, HasSlot);
+        await replica.StopAsync();
+
+        for (int i = 0; i < 10; i++)
+        {
+            await primary.ExecuteAsync("INSERT INTO probe VALUES (1); SELECT pg_switch_wal()");
+        }
+
+        await UntilAsync(primary, $"NOT {HasSlot}");
+        await primary.ExecuteAsync("CHECKPOINT");
+        await replica.StartAsync();
+        await UntilFollowsAsync(primary, 2, replica);
+    }
+
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task Six_follow_within_ten_seconds_and_the_failover_is_no_slower()
+    {
+        await using var cluster = await ManagedCluster.StartAsync(hasDefaults: true);
+        var (old, alone) = await FailOverAsync(cluster, cluster.Servers[1]);
+        await cluster.Servers[1].StartAsync();
+        await cluster.FollowedAsync(old, Patience);
+        List<TestServer> replicas = [];
+        for (int id = 4; id <= 9; id++)
+        {
+            replicas.Add(await AddAsync(cluster, old, id));
+            await UntilShownAsync(old, id);
+        }
+
+        await UntilAsync(old, "(SELECT state = 'healthy' FROM pgraft.database)");
+        var (next, withReplicas) = await FailOverAsync(cluster, old);
+        var clock = Stopwatch.StartNew();
+        await UntilFollowsAsync(next, 2, [.. replicas]);
+
+        string figures = $"failover alone {alone}, with replicas {withReplicas}; "
+            + $"all followed after {clock.Elapsed}";
+        TestContext.Current.TestOutputHelper!.WriteLine(figures);
+        Assert.True(clock.Elapsed < TimeSpan.FromSeconds(10), figures);
+        Assert.True(withReplicas < alone + TimeSpan.FromSeconds(1), figures);
+    }
+
+    // The pause is the one in the history: asking nine servers would take longer than three.
+    private static async Task<(TestServer Next, TimeSpan Pause)> FailOverAsync(
+        ManagedCluster cluster, TestServer primary)
+    {
+        const string Last = "FROM pgraft.failover_history WHERE kind = 'failover' AND from_node = ";
+        await primary.KillAsync();
+        var next = await cluster.PrimaryAsync(Patience);
+        await UntilAsync(next, $"EXISTS (SELECT {Last}{primary.NodeId} AND pause IS NOT NULL)");
+        return (next, await next.ScalarAsync<TimeSpan>($"SELECT max(pause) {Last}{primary.NodeId}"));
+    }
+
+    // The replica keeps the connection that it has.
+    private static async Task CutOffStandbysAsync(TestServer primary)
+    {
+        string rules = Path.Combine(primary.DataDirectory, "pg_hba.conf");
+        await File.WriteAllTextAsync(rules, "local all all trust\nhost all all samenet trust\n");
+        await primary.ReloadAsync();
+        await UntilAsync(
+            primary,
+            "(SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_replication "
+                + "WHERE application_name !~ '^pgraft_4_')");
+    }
+
+    private static Task UntilAsync(TestServer server, string condition) => Poll.UntilAsync(
+        $"on node {server.NodeId}: {condition}",
+        () => server.ScalarAsync<bool>($"SELECT {condition}"), Patience);
+
+    private static Task UntilShownAsync(TestServer server, int id) => UntilAsync(
+        server,
+        $"EXISTS (SELECT FROM pgraft.cluster WHERE node_id = {id} AND role = 'replica' "
+            + "AND lag IS NOT NULL AND note IS NULL)");
+
+    private static async Task UntilFollowsAsync(
+        TestServer primary, int row, params TestServer[] replicas)
+    {
+        await primary.ExecuteAsync($"INSERT INTO probe VALUES ({row})");
+        foreach (var replica in replicas)
+        {
+            await UntilAsync(
+                replica, $"pg_is_in_recovery() AND EXISTS (SELECT FROM probe WHERE i = {row})");
+        }
+    }
+
+    private async Task UntilHttpAsync(TestServer replica, HttpStatusCode status)
+    {
+        using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        var uri = new Uri($"http://127.0.0.1:{_httpPorts[replica.NodeId]}/replica");
+        await Poll.UntilAsync(
+            $"/replica answers {status}",
+            async () =>
+            {
+                using var answer = await client.GetAsync(uri);
+                return answer.StatusCode == status;
+            },
+            Patience);
+    }
+
+    private async Task<TestServer> AddAsync(
+        ManagedCluster cluster, TestServer primary, int id, Action<TestServer>? configure = null)
+    {
+        var replica = await Standby.OfAsync(cluster.Servers, primary, id);
+        await ManagedCluster.SetUpAsync(replica, configure);
+        _httpPorts[id] = HttpPort.Open(replica);
+        replica.Settings["pgraft.manage_replication"] = "on";
+        replica.Settings["pgraft.replica_of"] =
+            $"'{primary.NodeId}={primary.Place.Address}:{primary.RaftPort}'";
+        await primary.ExecuteAsync($"SELECT pgraft_add_replica({id})");
+        await replica.StartAsync();
+        return replica;
+    }
+}
