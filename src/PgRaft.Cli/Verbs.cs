@@ -58,10 +58,13 @@ internal sealed class Verbs(Output output)
             "token --ttl 10m", "token --revoke 3fa9c1d2"),
         Verb(
             "join", "Copy the database to this host, and add it as a standby.",
-            [Contact, TokenText, TokenFile, .. OfMember, Port, Replace, CloneWith, AsWitness],
+            [
+                Contact, TokenText, TokenFile, .. OfMember, Port, Replace, CloneWith, AsWitness,
+                AsReplica, Delay,
+            ],
             JoinCluster,
             "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B",
-            "join 10.0.1.11 --token TOKEN --witness"),
+            "join 10.0.1.11 --token TOKEN --witness", "join 10.0.1.11 --token TOKEN --replica"),
         Verb(
             "witness", "Run the witness that \"join --witness\" has set up, until it is stopped.",
             [], g => new WitnessService(WitnessUnit.Find(g.GetValue(DataDirectory))).Run(),
@@ -156,6 +159,12 @@ internal sealed class Verbs(Output output)
 
         var options = SetupOptions.Of(given);
         var contact = Endpoint.Parse(given.GetRequiredValue(Contact));
+        if (options.IsReplica && given.GetValue(AsWitness))
+        {
+            throw new CommandException(
+                ExitCode.Usage, "a witness cannot be a read replica", "Give one of the two.");
+        }
+
         return given.GetValue(AsWitness)
             ? new WitnessJoin(options, WitnessUnit.Prepare(given.GetValue(DataDirectory)), output)
                 .Run(contact, Token())

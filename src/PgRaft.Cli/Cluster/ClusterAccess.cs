@@ -14,7 +14,11 @@ namespace PgRaft.Cli.Cluster;
 /// <param name="Problem">Why it has not answered.</param>
 internal sealed record Answer(Session? Session, JsonObject? Database, string? Problem)
 {
-    public bool IsInformed => Database is not null && (string?)Database["state"] != "unknown";
+    /// <summary>It takes no orders, so a member is asked too.</summary>
+    public bool IsOfReplica { get; init; }
+
+    public bool IsInformed =>
+        !IsOfReplica && Database is not null && (string?)Database["state"] != "unknown";
 }
 
 internal sealed class ClusterAccess(LocalServer server, Output output)
@@ -129,7 +133,11 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         try
         {
             session = open();
-            return new(session, session.Row(DatabaseQuery), null);
+            return new(session, session.Row(DatabaseQuery), null)
+            {
+                IsOfReplica = session.IsTrue(
+                    "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0"),
+            };
         }
         catch (CommandException e)
         {

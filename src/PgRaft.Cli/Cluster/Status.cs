@@ -98,6 +98,6 @@ internal sealed class Status(ClusterAccess cluster, Output output)
 
     private static string LagOf(JsonNode member) =>
         (long?)member["lag_bytes"] is { } bytes ? TextTable.Size(bytes)
-        : (string?)member["role"] == "standby" ? "unknown"
+        : (string?)member["role"] is "standby" or "replica" ? "unknown"
         : "";
 }

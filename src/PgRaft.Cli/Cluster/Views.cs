@@ -75,7 +75,11 @@ internal sealed class Views(ClusterAccess cluster, Output output)
     public ExitCode ConnectionUri(string database, bool prefersStandby)
     {
         using var session = cluster.Open();
-        var hosts = ServersOf(session).Select(
+
+        // Readers try the replicas first, and none that is delayed or in trouble.
+        var hosts = ServersOf(session)
+            .Where(m => (string?)m!["role"] != "replica" || (prefersStandby && m["note"] is null))
+            .OrderBy(m => (string?)m!["role"] != "replica").Select(
             m => Endpoint.OfMember((string?)m!["address"]) ?? throw new CommandException(
                 ExitCode.Unavailable, $"the address of node {m["node_id"]} is not known",
                 "Start or remove it: clients would not find it if it became the primary."));

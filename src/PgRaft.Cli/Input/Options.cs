@@ -66,6 +66,12 @@ internal static class Options
     public static readonly Option<bool> AsWitness = Flag(
         "--witness", "Only vote, without PostgreSQL. Default of -D: /var/lib/pgraft-witness.");
 
+    public static readonly Option<bool> AsReplica = Flag(
+        "--replica", "Only serve reads: never vote, confirm commits or be promoted.");
+
+    public static readonly Option<string> Delay = Text(
+        "--delay", "TIME", "With --replica: replay commits so much later, such as 1h.");
+
     public static readonly Option<string> TokenText = Text(
         "--token", "TOKEN", "From init or token. Default: PGRAFT_TOKEN.");
 

@@ -13,6 +13,13 @@ internal sealed record SetupOptions(
 {
     private const int LongestName = 63;
 
+    // As recovery_min_apply_delay takes it.
+    private static readonly TimeSpan LongestDelay = TimeSpan.FromDays(24);
+
+    public bool IsReplica { get; init; }
+
+    public long? DelayMs { get; init; }
+
     public static SetupOptions Of(ParseResult given)
     {
         T? Read<T>(Option<string> option, Func<string, T> parse) =>
@@ -34,8 +41,20 @@ internal sealed record SetupOptions(
             Read(Options.KeyFile, Path.GetFullPath),
             Duration.Parse(given.GetValue(Options.StallLimit) ?? "2m"),
             given.GetValue(Options.NoRestart), given.GetValue(Options.Replace),
-            given.GetValue(Options.Yes), Read(Options.CloneWith, ParseCommand));
+            given.GetValue(Options.Yes), Read(Options.CloneWith, ParseCommand))
+        {
+            IsReplica = given.GetValue(Options.AsReplica),
+            DelayMs = Read<long?>(Options.Delay, text => ParseDelay(text, given)),
+        };
     }
+
+    private static long ParseDelay(string text, ParseResult given) =>
+        Duration.Parse(text) is var delay && delay <= LongestDelay
+        && given.GetValue(Options.AsReplica)
+            ? (long)delay.TotalMilliseconds
+            : throw new CommandException(
+                ExitCode.Usage, "only a read replica can be delayed, by at most 24 days",
+                "Give --replica too, and a time such as 1h.");
 
     private static CloneCommand ParseCommand(string text) =>
         new CloneCommand(text) is var command && command.Problem is { } problem

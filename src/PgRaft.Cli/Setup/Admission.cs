@@ -3,6 +3,7 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Cluster;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Setup;
 
@@ -38,7 +39,9 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
             primary.Execute($"SELECT pg_advisory_lock({LockSpace}, {member.NodeId})::text");
         }
 
-        return NodeAt(primary, member) == member.NodeId;
+        return member.IsReplica
+            ? journal.Stage >= Stage.Adding && IsListedReplica(primary, member)
+            : NodeAt(primary, member) == member.NodeId;
     }
 
     /// <summary>No other host gets it while the session lasts.</summary>
@@ -46,9 +49,9 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
     {
         int id = preferred > 0
             ? preferred
-            : (int)primary.Value("(SELECT max(node_id) + 1 FROM pgraft.nodes)")!;
+            : (int)primary.Value("(SELECT max(node_id) + 1 FROM pgraft.cluster)")!;
         while (!primary.IsTrue($"pg_try_advisory_lock({LockSpace}, $1::integer)", id)
-            || primary.IsTrue("$1::integer IN (SELECT node_id FROM pgraft.nodes)", id))
+            || primary.IsTrue("$1::integer IN (SELECT node_id FROM pgraft.cluster)", id))
         {
             id++;
         }
@@ -86,7 +89,12 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
         {
             try
             {
-                if (NodeAt(primary, member) != member.NodeId)
+                if (member.IsReplica)
+                {
+                    primary.Value(
+                        $"{primary.Schema}.pgraft_add_replica($1::integer)", member.NodeId);
+                }
+                else if (NodeAt(primary, member) != member.NodeId)
                 {
                     primary.Value(
                         $"{primary.Schema}.pgraft_add_node($1::integer, $2, $3::integer)",
@@ -114,21 +122,26 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
             var own = members.FirstOrDefault(m => (int)m!["node_id"]! == nodeId)
                 ?? throw new CommandException(ExitCode.Failed, $"node {nodeId} was removed");
 
+            // One that is delayed connects again only when it has replayed what it has.
+            bool isReplica = (string?)own["role"] == MemberRows.Replica;
+            bool isDelayed = isReplica && (string?)own["note"] == MemberRows.Delayed;
+
             // The leader's last report may be of the server as it was before its copy.
-            bool takesPart = (string?)own["role"] is "primary" or "witness"
+            bool takesPart = (string?)own["role"] is "primary" or "witness" || isReplica
                 || (own["lag_seconds"] is not null && primary.IsTrue(Streams, $"pgraft_{nodeId}_"));
-            if (own["note"] is not null || !takesPart)
+            if ((own["note"] is not null && !isDelayed) || !takesPart)
             {
                 return $"node {nodeId}: {own["note"] ?? "it does not follow the primary yet"}";
             }
 
             following.Start();
             database = primary.Row("SELECT state, reason, survives FROM pgraft.database");
-            (database["node_id"], database["members"]) = (nodeId, members.Count);
-            bool isSettled = members.Count < 3
+            var voters = members.Where(m => (string?)m!["role"] != MemberRows.Replica).ToArray();
+            (database["node_id"], database["members"]) = (nodeId, voters.Length);
+            bool isSettled = isReplica || voters.Length < 3
                 ? (string?)own["sync"] != "async"
                 : (string?)database["state"] is "healthy" or "maintenance"
-                    || members.Any(m => m!["note"] is not null);
+                    || voters.Any(m => m!["note"] is not null);
             return isSettled || following.Elapsed > OthersLimit ? null : $"{database["reason"]}";
         });
         return database;
@@ -139,4 +152,12 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
         : (string?)database["state"] == "healthy"
             ? $"The database survives the loss of {database["survives"]}."
         : $"State of the database: {database["state"]}: {database["reason"]}.";
+
+    // One that is down has no address.
+    private static bool IsListedReplica(Session session, Member member) => session.IsTrue(
+        """
+        EXISTS (SELECT FROM pgraft.cluster
+            WHERE node_id = $1::integer AND role = 'replica' AND coalesce(address = $2, true))
+        """,
+        member.NodeId, $"{member.Address}:{member.Port}");
 }

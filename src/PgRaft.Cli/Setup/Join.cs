@@ -91,7 +91,8 @@ internal sealed class Join(SetupOptions options, LocalServer server, Output outp
             control.Start();
         }
 
-        output.Step("Server", $"node {id} at {member.Server}; Raft port {member.RaftPort}");
+        string kind = member.IsReplica ? "a read replica" : $"Raft port {member.RaftPort}";
+        output.Step("Server", $"node {id} at {member.Server}; {kind}");
         var admission = new Admission(cluster, options.StallLimit, output);
         if (journal.Stage != Stage.Adding)
         {

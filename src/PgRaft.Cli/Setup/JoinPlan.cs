@@ -10,6 +10,11 @@ namespace PgRaft.Cli.Setup;
 
 internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output output)
 {
+    private const string MemberList = """
+        (SELECT string_agg(format(CASE WHEN address ~ ':' THEN '%s=[%s]:%s' ELSE '%s=%s:%s' END,
+            node_id, address, port), ',' ORDER BY node_id) FROM pgraft.nodes)
+        """;
+
     /// <param name="contact">A member.</param>
     /// <param name="enrollment">From it.</param>
     /// <param name="earlier">Of a membership that this server had before.</param>
@@ -31,7 +36,11 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             SystemId = enrollment.SystemId,
             Major = enrollment.Major,
             Old = RequireReplaceable(copy.FindOld(), earlier, enrollment.Major),
-            Member = PlanMember(contact, enrollment, installation),
+            Member = PlanMember(contact, enrollment, installation) with
+            {
+                ReplicaOf = options.IsReplica ? (string?)primary.Value(MemberList) : null,
+                DelayMs = options.DelayMs,
+            },
             Launch = Launch.Of(server),
             WasRunning = server.Postmaster is not null,
             Rules = enrollment.ReadRules(),

@@ -101,6 +101,8 @@ internal sealed record Journal
             ("--name", options.Name, Cluster), ("--address", options.Address, Member.Address),
             ("--zone", options.Zone, Member.Zone), ("--port", options.Port, Member.Port),
             ("--raft-port", options.RaftPort, Member.RaftPort),
+            ("--replica", verb == "join" ? options.IsReplica : null, Member.IsReplica),
+            ("--delay", options.DelayMs, Member.DelayMs),
             ("--ca-file", options.AuthorityFile, Member.AuthorityFile),
             ("--cert-file", options.CertificateFile, Member.CertificateFile),
             ("--key-file", options.KeyFile, Member.KeyFile),

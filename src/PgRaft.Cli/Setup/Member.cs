@@ -1,5 +1,6 @@
 // What this member is, and the settings that follow from it.
 // Threading: immutable. Failure: CommandException.
+using System.Text.Json.Serialization;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
@@ -12,6 +13,15 @@ internal sealed record Member(
     string? CertificateFile, string? KeyFile)
 {
     private const int UsualRaftPort = 7001;
+
+    /// <summary>pgraft.replica_of; null = it is no read replica.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? ReplicaOf { get; init; }
+
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public long? DelayMs { get; init; }
+
+    public bool IsReplica => ReplicaOf is not null;
 
     public Endpoint Server => new(Address, Port);
 
@@ -66,6 +76,12 @@ internal sealed record Member(
             ["pgraft.tls_ca_file"] = AuthorityFile ?? $"{home}/{Secrets.Authority}",
             ["pgraft.tls_ca_key_file"] = KeyFile is null ? $"{home}/{Secrets.AuthorityKey}" : "",
         };
+        if (ReplicaOf is not null)
+        {
+            settings["pgraft.replica_of"] = ReplicaOf;
+            settings["recovery_min_apply_delay"] = $"{DelayMs ?? 0}ms";
+        }
+
         if (!hasTls)
         {
             settings["ssl"] = "on";

@@ -85,8 +85,9 @@ internal sealed class Reinit(SetupOptions options, LocalServer server, Output ou
                     AND (count(*) FILTER (WHERE node_id <> $1::integer AND lag IS NOT NULL)
                             >= (SELECT CASE mode WHEN 'strict' THEN standbys ELSE 0 END
                                 FROM pgraft.failover)
-                        OR bool_or(node_id = $1::integer AND lag IS NULL)) AS is_spare
-            FROM pgraft.cluster
+                        OR bool_or(node_id = $1::integer AND lag IS NULL))
+                    OR bool_or(role = 'replica') AS is_spare
+            FROM pgraft.cluster WHERE role <> 'replica' OR node_id = $1::integer
             """,
             id);
         bool hasLinks = Files.List($"{server.Data}/pg_tblspc").Append($"{server.Data}/pg_wal")
