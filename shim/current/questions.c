@@ -100,6 +100,19 @@ pgraft_follows_in(uint64 epoch)
 		PGRAFT_PERMIT_EPOCH(pgraft_epoch_of(role) << (PGRAFT_PERMIT_END_BITS + 1)) == epoch;
 }
 
+/* A read replica that a standby feeds has to ask the primary all the same. */
+static const char *
+primary_behind_feeder(void)
+{
+	const char *fed = strstr(PrimaryConnInfo, PGRAFT_FED_OPTION);
+	char		host[256];
+	int			port;
+
+	if (fed == NULL || sscanf(fed, PGRAFT_FED_OPTION "%d:%255[^']", &port, host) != 2)
+		return "";
+	return psprintf("host='%s' port=%d", host, port);
+}
+
 /* Returns why there is no position, or NULL. */
 static const char *
 fetch_position(PgraftPosition *position)
@@ -109,8 +122,9 @@ fetch_position(PgraftPosition *position)
 
 	if (pgraft_upstream_of(pg_atomic_read_u64(&pgraft_gate->role)) == 0 || PrimaryConnInfo[0] == '\0')
 		return "this server follows no primary of a managed database at present";
-	failure = pgraft_ask_upstream(psprintf("%s %s application_name='" WORKER_NAME "'",
-										   pgraft_replication_conninfo, PrimaryConnInfo),
+	failure = pgraft_ask_upstream(psprintf("%s %s %s application_name='" WORKER_NAME "'",
+										   pgraft_replication_conninfo, PrimaryConnInfo,
+										   primary_behind_feeder()),
 								  "SHOW " PGRAFT_POSITION_SETTING, &text);
 	if (failure == NULL)
 		failure = pgraft_parse_position(text, position);

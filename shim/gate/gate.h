@@ -80,8 +80,8 @@ pgraft_may_show_unconfirmed(void)
 /* Among the options of a member that follows, before its token. */
 #define PGRAFT_TOKEN_OPTION "-c pgraft_member.token="
 
-/* Among the options of a read replica that asks a standby for its WAL. */
-#define PGRAFT_FED_OPTION "-c pgraft_member.fed=1"
+/* Among the options of a read replica that asks a standby for WAL; the primary's PORT:HOST follows. */
+#define PGRAFT_FED_OPTION "-c pgraft_member.fed="
 
 extern void pgraft_standbys_init(PgraftStandbys *standbys);
 extern bool pgraft_admit_copy(const struct Port *port);

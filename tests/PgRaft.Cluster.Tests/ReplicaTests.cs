@@ -19,7 +19,8 @@ public sealed class ReplicaTests : ServerTest
     [Fact]
     public async Task One_that_was_ahead_is_rewound_and_one_that_is_promoted_may_not_commit()
     {
-        await using var cluster = await ManagedCluster.StartAsync();
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
         var old = cluster.Servers[1];
         var replica = await AddAsync(cluster, old, 4);
         await UntilShownAsync(replica, 4);
@@ -42,24 +43,39 @@ public sealed class ReplicaTests : ServerTest
         await Assert.ThrowsAnyAsync<NpgsqlException>(
             () => replica.ExecuteAsync("INSERT INTO probe VALUES (-2)"));
         await UntilFollowsAsync(next, 3, replica);
+        await UntilHttpAsync(replica, HttpStatusCode.OK);
 
         await next.ExecuteAsync("SELECT pgraft_remove_node(pgraft_node(4))");
         await UntilHttpAsync(replica, HttpStatusCode.ServiceUnavailable);
         await UntilAsync(next, "NOT EXISTS (SELECT FROM pgraft.cluster WHERE node_id = 4)");
+        await replica.RestartAsync();
+        await UntilHttpAsync(replica, HttpStatusCode.ServiceUnavailable);
     }
 
     [Fact]
     public async Task A_standby_of_its_zone_feeds_it_and_it_takes_a_higher_limit()
     {
-        await using var cluster = await ManagedCluster.StartAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["pgraft.zone"] = $"z{s.NodeId}");
+        Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         var replica = await AddAsync(cluster, primary, 4, s => s.Settings["pgraft.zone"] = "z2");
         await UntilAsync(
             replica,
             "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' "
                 + $"AND sender_port = {cluster.Servers[2].Port})");
-        await UntilFollowsAsync(primary, 2, replica);
+        string token = await primary.ScalarAsync<string>(
+            "INSERT INTO probe VALUES (2) RETURNING pgraft_commit_token()");
+        await using (var reader = await replica.OpenAsync())
+        {
+            const string Current = "SET pgraft.read_consistency = 'current'";
+            await using var set = new NpgsqlCommand(Current, reader);
+            await using var count = new NpgsqlCommand("SELECT max(i) FROM probe", reader);
+            await set.ExecuteNonQueryAsync(TestContext.Current.CancellationToken);
+            Assert.Equal(2, await count.ExecuteScalarAsync(TestContext.Current.CancellationToken));
+        }
+
+        await UntilAsync(replica, $"pgraft_commit_outcome('{token}') = 'committed'");
         await UntilAsync(
             primary, "NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'pgraft_4')");
 
@@ -74,8 +90,9 @@ public sealed class ReplicaTests : ServerTest
     [Fact]
     public async Task The_slot_of_one_that_is_down_is_given_up()
     {
-        await using var cluster = await ManagedCluster.StartAsync(1, s =>
+        var cluster = await ManagedCluster.StartAsync(1, s =>
             (s.Settings["max_wal_size"], s.Settings["min_wal_size"]) = ("32MB", "32MB"));
+        Keep(cluster.Servers);
         const string HasSlot =
             "EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'pgraft_2')";
         var primary = cluster.Servers[1];
@@ -98,7 +115,8 @@ public sealed class ReplicaTests : ServerTest
     [Trait("Category", "long")]
     public async Task Six_follow_within_ten_seconds_and_the_failover_is_no_slower()
     {
-        await using var cluster = await ManagedCluster.StartAsync(hasDefaults: true);
+        var cluster = await ManagedCluster.StartAsync(hasDefaults: true);
+        Keep(cluster.Servers);
         var (old, alone) = await FailOverAsync(cluster, cluster.Servers[1]);
         await cluster.Servers[1].StartAsync();
         await cluster.FollowedAsync(old, Patience);
@@ -129,7 +147,8 @@ public sealed class ReplicaTests : ServerTest
         await primary.KillAsync();
         var next = await cluster.PrimaryAsync(Patience);
         await UntilAsync(next, $"EXISTS (SELECT {Last}{primary.NodeId} AND pause IS NOT NULL)");
-        return (next, await next.ScalarAsync<TimeSpan>($"SELECT max(pause) {Last}{primary.NodeId}"));
+        string query = $"SELECT max(pause) {Last}{primary.NodeId}";
+        return (next, await next.ScalarAsync<TimeSpan>(query));
     }
 
     // The replica keeps the connection that it has.
@@ -172,9 +191,17 @@ public sealed class ReplicaTests : ServerTest
             $"/replica answers {status}",
             async () =>
             {
-                using var answer = await client.GetAsync(uri);
-                return answer.StatusCode == status;
+                try
+                {
+                    using var answer = await client.GetAsync(uri);
+                    return (HttpStatusCode?)answer.StatusCode;
+                }
+                catch (HttpRequestException)
+                {
+                    return null;
+                }
             },
+            answered => answered == status,
             Patience);
     }
 

@@ -94,7 +94,8 @@ internal sealed class NodeParts : IAsyncDisposable
             new MembershipRequests(
                 options, log, member.Membership, member.Keeper, member.Peers, member.Admission,
                 turn),
-            new ClientRequests(member.Admission, Leader.Reads, setup.Forwarded, setup.ReplicaHandler),
+            new ClientRequests(
+                member.Admission, Leader.Reads, setup.Forwarded, setup.ReplicaHandler),
             member.Campaign, Cluster.LostMajority, setup.Meters, setup.Life);
     }
 

@@ -60,7 +60,8 @@ internal sealed class DatabaseLeader(
     }
 
     /// <summary>The state, if there is one.</summary>
-    public FailoverState RequireManaged() => State ?? throw (IsReplica ? Unanswered() : Unmanaged());
+    public FailoverState RequireManaged() =>
+        State ?? throw (IsReplica ? Unanswered() : Unmanaged());
 
     /// <summary>Refuses what a member of release 1.1 would not understand.</summary>
     public void RequireRelease(bool isKnown)
@@ -150,7 +151,7 @@ internal sealed class DatabaseLeader(
         }
 
         var answer = Use(
-            (leader, cluster) => ForPeople(leader.OnReport(report, cluster, NowMs), leader, cluster),
+            (leader, view) => ForPeople(leader.OnReport(report, view, NowMs), leader, view),
             term);
         _alarm.Ring();
         return answer;
@@ -170,7 +171,8 @@ internal sealed class DatabaseLeader(
         RequireManaged();
         return Use<DatabaseRow[]>((leader, cluster) =>
         [
-            .. RowsOf(leader, cluster), .. MemberRows.OfReplicas(leader, cluster.State!, NowMs) ?? [],
+            .. RowsOf(leader, cluster),
+            .. MemberRows.OfReplicas(leader, cluster.State!, NowMs) ?? [],
         ]);
     }
 

@@ -18,19 +18,20 @@ internal sealed record DatabaseOptions(
 
     private const string TokenPlaceholder = " -c pgraft_member.token=unknown";
 
-    // PGRAFT_FED_OPTION of the shim.
-    private const string FedOption = " -c pgraft_member.fed=1";
+    // PGRAFT_FED_OPTION of the shim. Current reads ask the primary that it names.
+    private const string FedOption = " -c pgraft_member.fed=";
 
     /// <summary>Where standbys reach this server.</summary>
     public string HostOr(string memberHost) => Address.Length == 0 ? memberHost : Address;
 
     /// <summary>A standby's primary_conninfo. PostgreSQL logs it and backups copy it, so it has no
     /// secrets: the WAL receiver adds passwords and the member's token (receiver.c).</summary>
-    public string ConnInfoOf(string host, int port, int nodeId, long epoch, bool isFed = false)
+    public string ConnInfoOf(
+        string host, int port, int nodeId, long epoch, (string Host, int Port)? fedFor = null)
     {
         var own = ConnInfoText.Parse(ConnInfo) ?? [];
         string options = own.LastOrDefault(p => p.Name == "options").Value + TokenPlaceholder
-            + (isFed ? FedOption : "");
+            + (fedFor is { } primary ? $"{FedOption}{primary.Port}:{primary.Host}" : "");
         string shown = string.Concat(own
             .Where(p => p.Name is not ("password" or "sslpassword" or "oauth_client_secret"
                 or "scram_client_key" or "scram_server_key" or "options"))

@@ -78,7 +78,7 @@ internal sealed class LocalServer(
                 MemberOrder.SetRole(var role) => database.SetRoleAsync(
                     role,
                     role.Connection is var (host, port, _)
-                        ? options.ConnInfoOf(host, port, selfId, role.Epoch, role.IsFed)
+                        ? options.ConnInfoOf(host, port, selfId, role.Epoch, role.FedFor)
                         : ""),
                 MemberOrder.SetTokens(var tokens) => database.SetTokensAsync(tokens),
                 MemberOrder.Promote => PromoteAsync(state!.History),

@@ -39,6 +39,13 @@ internal static class DatabasePaths
         };
     }
 
+    /// <summary>The same for a read replica that no leader has answered since its start.</summary>
+    public static Verdict? JudgeUnanswered(string path) =>
+        path is "/replica" or "/asynchronous" or "/async" or "/read-only" or "/readiness"
+            or "/liveness"
+            ? new Verdict(path == "/liveness", "no leader has answered this read replica yet")
+            : null;
+
     private static Verdict Lagging(bool holds, string query, DatabaseView database)
     {
         string? limit = query.TrimStart('?').Split('&')

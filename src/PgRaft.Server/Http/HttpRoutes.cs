@@ -22,7 +22,10 @@ internal sealed class HttpRoutes(NodeReport report, MetricsPage metrics)
     }
 
     private HttpAnswer? OfDatabase(string path, string query) =>
-        report.Database is not { } database ? null
+        report.Database is not { } database
+            ? (report.Options.IsReplica && DatabasePaths.JudgeUnanswered(path) is { } early
+                ? Judge(early)
+                : null)
         : DatabasePaths.Judge(path, query, database) is { } verdict ? Judge(verdict)
         : PatroniJson.Of(path, database, report.Options) is { } json
             ? HttpAnswer.Json(HttpAnswer.Ok, json)

@@ -60,7 +60,9 @@ internal static class Findings
         var others = facts.Peers.Where(p => p.Address.NodeId != options.Self.NodeId).ToArray();
         return
         [
-            status.RemovedIndex == 0 ? Members(facts.Peers.Count) : Removed(facts.Peers.Count),
+            options.IsReplica ? new Finding("members", null)
+                : status.RemovedIndex == 0 ? Members(facts.Peers.Count)
+                : Removed(facts.Peers.Count),
             .. others.Select(RoundTrip),
             .. Timeout(options.ElectionTimeoutMs, others),
             Sync(facts.SyncMs, options.ElectionTimeoutMs),
@@ -92,7 +94,7 @@ internal static class Findings
             {
                 Severity = Warning,
                 Text = $"more than {MostMembers} members: every commit waits for more of them",
-                Advice = "Use 3, 5 or 7 members; put further standbys outside the cluster, or use "
+                Advice = "Use 3, 5 or 7 members; add further servers as read replicas, or use "
                     + "several clusters.",
             },
             _ when count % 2 == 0 => row with

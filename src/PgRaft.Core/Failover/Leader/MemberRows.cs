@@ -10,6 +10,9 @@ public static class MemberRows
     /// <summary>The role of a read replica, whatever its server does.</summary>
     public const string Replica = "replica";
 
+    /// <summary>The note of a server with recovery_min_apply_delay, and no other trouble.</summary>
+    public const string Delayed = "its replay is delayed or paused";
+
     internal const int StalledMs = 1000;
     internal const string Silent = "it has not reported recently";
     internal const string Off = "\"pgraft.manage_replication\" is off on it";
@@ -78,7 +81,7 @@ public static class MemberRows
         : reports.Recent(state, nodeId, nowMs) is not { } report ? Silent
         : report.Note ?? (report.IsRestored && nodeId == state.Primary ? Restored
             : report.Waiting ?? report.Unfit
-            ?? (report.IsDelayed ? "its replay is delayed or paused"
+            ?? (report.IsDelayed ? Delayed
                 : report.Role == ServerRole.Standby && IsWithoutWal(reports, state, nodeId)
                     ? WhyNoWal(reports, state, report)
                 : report.IsRestored ? Restored

@@ -95,7 +95,7 @@ internal sealed class ReplicaReports
         : report.Note ?? (report.Role == ServerRole.Primary
             ? "it was promoted by hand, and may not commit"
             : report.Waiting ?? report.Unfit ?? report.Problem ?? report.Settings.Problem
-            ?? (report.IsDelayed ? "its replay is delayed or paused"
+            ?? (report.IsDelayed ? MemberRows.Delayed
                 : getsWal ? null
                 : report.Checks?.FirstOrDefault(
                     c => c.NodeId == state.Primary && c.Reach >= Reach.Refused)?.Finding

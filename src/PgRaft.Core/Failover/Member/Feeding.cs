@@ -42,8 +42,10 @@ internal sealed class Feeding
             _notBeforeMs = nowMs + RetryMs;
         }
 
-        // A delayed one needs the slot that only the primary keeps for it.
+        // A delayed one needs the slot that only the primary keeps for it. A primary with a Unix
+        // socket for its address is on this machine.
         var feeder = zone is null || server.IsDelayed || nowMs < _notBeforeMs
+            || turn.Answer.PrimaryHost is ['/', ..]
             ? null
             : FindFeeder(turn.State, turn.Answer.Members ?? [], zone);
         _fedSinceMs = feeder?.NodeId == FeederId ? _fedSinceMs : nowMs;
@@ -55,7 +57,11 @@ internal sealed class Feeding
 
         int colon = address.LastIndexOf(':');
         int port = int.Parse(address.AsSpan(colon + 1), CultureInfo.InvariantCulture);
-        return direct with { Connection = (address[..colon], port, turn.ConnInfo), IsFed = true };
+        return direct with
+        {
+            Connection = (address[..colon], port, turn.ConnInfo),
+            FedFor = (turn.Answer.PrimaryHost!, turn.Answer.PrimaryPort),
+        };
     }
 
     /// <summary>It does not follow now, and begins with the primary.</summary>

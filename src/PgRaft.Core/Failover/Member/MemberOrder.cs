@@ -37,8 +37,8 @@ public sealed record RoleSettings(long Epoch, int Upstream = 0, SyncQuorum? Quor
     /// <summary>The same for read replicas, within a limit.</summary>
     public IReadOnlyList<int> Replicas { get; init; } = [];
 
-    /// <summary>The connection leads to a standby of that primary.</summary>
-    public bool IsFed { get; init; }
+    /// <summary>Where the primary is, if the connection leads to a standby of it.</summary>
+    public (string Host, int Port)? FedFor { get; init; }
 }
 
 /// <summary>One thing to be done.</summary>

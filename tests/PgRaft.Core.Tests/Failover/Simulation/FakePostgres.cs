@@ -402,7 +402,8 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         }
 
         var primary = cluster[_roleInForce.Connection.Value.Port].Server;
-        bool isAdmitted = _roleInForce.IsFed ? primary.Feeds(node, _roleInForce.Epoch, Wal)
+        bool isAdmitted = _roleInForce.FedFor is not null
+            ? primary.Feeds(node, _roleInForce.Epoch, Wal)
             : primary is { Role: ServerRole.Primary, IsClosed: false }
             && SimulatedCluster.CanReach(node, cluster[primary.Id])
             && (primary.Permit.IsOpen || primary.Permit.Epoch == _roleInForce.Epoch)
