@@ -65,7 +65,7 @@ public sealed class ReplicaTests : ServerTest
             "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' "
                 + $"AND sender_port = {cluster.Servers[2].Port})");
         string token = await primary.ScalarAsync<string>(
-            "INSERT INTO probe VALUES (2) RETURNING pgraft_commit_token()");
+            "BEGIN; INSERT INTO probe VALUES (2); SELECT pgraft_commit_token(); COMMIT");
         await using (var reader = await replica.OpenAsync())
         {
             const string Current = "SET pgraft.read_consistency = 'current'";
