@@ -69,18 +69,21 @@ pgraft_lock_out_others(void)
 		ereport(FATAL, (errmsg("pgraft: could not read postmaster.pid: %m")));
 }
 
-/* Without fsync(), which could take long: this is urgent. */
+/* No server starts beside an empty one.  Without fsync(), which could take long: this is urgent. */
 static void
 keep_lock_file(void)
 {
-	int			fd = lock_file == NULL ? -1 :
-		open(LOCK_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, pg_file_create_mode);
+	bool		is_written;
+	int			fd;
 
-	if (fd < 0)
+	if (lock_file == NULL || pgraft_exists(LOCK_FILE))
 		return;
-	if (write(fd, lock_file, strlen(lock_file)) != (ssize_t) strlen(lock_file))
+	fd = open(LOCK_FILE ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, pg_file_create_mode);
+	is_written = fd >= 0 && write(fd, lock_file, strlen(lock_file)) == (ssize_t) strlen(lock_file);
+	if (!is_written || rename(LOCK_FILE ".new", LOCK_FILE) != 0)
 		(void) pgraft_file_failed("write file", LOCK_FILE);
-	close(fd);
+	if (fd >= 0)
+		close(fd);
 }
 
 static bool

@@ -201,12 +201,19 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
         }
     }
 
-    // A single-user server removes it, and pg_ctl would then start a second server.
+    // A single-user server removes it, and pg_ctl would then start a second server. No server
+    // starts beside an empty one. It is not flushed, which could take long: this is urgent.
     private void KeepLockFile()
     {
         if (!Disk.Exists(LockFile))
         {
-            _ = ServerLog.Try(() => Disk.Create(LockFile, _lockFile));
+            const string Fresh = $"{LockFile}.new";
+            _ = ServerLog.Try(() =>
+            {
+                Disk.Remove(Fresh);
+                Disk.Create(Fresh, _lockFile);
+                Disk.Rename(Fresh, LockFile);
+            });
         }
     }
 
