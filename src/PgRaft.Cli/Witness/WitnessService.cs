@@ -26,7 +26,8 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
 
     private readonly WitnessSettings _settings = new(witness);
 
-    private NodeHost? _host;
+    private StateMachine? _state;
+    private Action<HostOptions>? _reload;
     private (int ElectionMs, int HeartbeatMs) _timeouts;
     private long _revision = -1;
     private string? _failure;
@@ -60,11 +61,12 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
         pid.Write(Encoding.ASCII.GetBytes($"{Environment.ProcessId}\n"));
         pid.Flush();
         InlineCompletions.Enable();
-        _host = new NodeHost(options, NodeHost.CreateRaftNode, this, this);
+        var host = new NodeHost(options, NodeHost.CreateRaftNode, this, this);
+        (_state, _reload) = (host.StateMachine, host.Reload);
         using var terminate = On(PosixSignal.SIGTERM, () => _isEnding = true);
         using var interrupt = On(PosixSignal.SIGINT, () => _isEnding = true);
         using var reload = On(PosixSignal.SIGHUP, () => Attempt(Reload));
-        _ = Task.Run(_host.StartAsync);
+        _ = Task.Run(host.StartAsync);
         while (!_isEnding)
         {
             if (!Work.TryTake(out var next, Settled))
@@ -76,7 +78,7 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
             next();
         }
 
-        Task.Run(_host.StopAsync).Wait(StopLimit);
+        Task.Run(host.StopAsync).Wait(StopLimit);
         Array.ForEach([.. Work], left => left());
         return _failure is null
             ? ExitCode.Done
@@ -90,7 +92,7 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
             Work.Add(() => (_failure, _isEnding) = (reason, true));
         }
 
-        if (_host?.StateMachine.Failover?.Settings.Revision is { } revision
+        if (_state?.Failover?.Settings.Revision is { } revision
             && Interlocked.Exchange(ref _revision, revision) != revision)
         {
             Work.Add(FollowCluster);
@@ -127,7 +129,7 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
     private void FollowCluster() => Attempt(() =>
     {
         if (_settings.KeepOfCluster(
-            _host!.StateMachine.Failover!.Settings.All.Select(s => (s.Name, s.Value))))
+            _state!.Failover!.Settings.All.Select(s => (s.Name, s.Value))))
         {
             Write(LogLevel.Information, 10, "witness", "cluster.conf has the cluster's settings");
             Reload();
@@ -137,7 +139,7 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
     private void Reload()
     {
         var options = _settings.ReadOptions(Warn);
-        _host!.Reload(options);
+        _reload!(options);
         if ((options.Node.ElectionTimeoutMs, options.Node.HeartbeatIntervalMs) != _timeouts)
         {
             Warn("its new election timeout or heartbeat interval needs a restart");
