@@ -19,7 +19,7 @@ public sealed class LostCommitsPageTests : ServerTest
     [Trait("Category", "slow")]
     public async Task Each_loop_writes_its_order_exactly_once()
     {
-        string own = await File.ReadAllTextAsync(Path.Combine(
+        string own = File.ReadAllText(Path.Combine(
             TestRun.Top, "tests/PgRaft.Cluster.Tests/Docs/LostCommitsPageTests.cs"));
         Assert.Contains(Squeeze(Block("csharp")), Squeeze(own), StringComparison.Ordinal);
         string classes = await CompileJavaAsync();
@@ -75,8 +75,10 @@ public sealed class LostCommitsPageTests : ServerTest
                 ask.Parameters.AddWithValue(token);
                 switch (await ask.ExecuteScalarAsync())
                 {
-                    case "committed": return;
-                    case "unknown": continue;
+                    case "committed":
+                        return;
+                    case "unknown":
+                        continue;
                 }
 
                 await using var transaction = await db.BeginTransactionAsync();
