@@ -3,6 +3,7 @@ using System.Text.Json;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Setup;
+using PgRaft.Cli.Witness;
 
 namespace PgRaft.Cli.Tests;
 
@@ -51,6 +52,20 @@ public sealed class FileTests : IDisposable
     [Fact]
     public void A_value_stays_one_value() =>
         Assert.Equal("a = 'it''s\\\\\\nb'\n", ConfigText.Line("a", "it's\\\nb"));
+
+    [Fact]
+    public void A_witness_reads_the_cluster_settings_of_release_1_2_and_writes_them_alike()
+    {
+        var witness = new LocalServer($"{_directory}/data", _directory);
+        var settings = new WitnessSettings(witness);
+        Directory.CreateDirectory(witness.Home);
+        File.WriteAllText(settings.OwnFile, "pgraft.node_id = 3\npgraft.election_timeout = 1s\n");
+        File.Copy($"{Golden}/cluster.conf", $"{witness.Home}/cluster.conf");
+
+        Assert.Equal(2000, settings.ReadOptions(Assert.Fail).Node.ElectionTimeoutMs);
+        Assert.False(settings.KeepOfCluster(
+            [("pgraft.max_value_size", "2MB"), ("pgraft.election_timeout", "2s"), ("x", "y")]));
+    }
 
     [Fact]
     public void The_files_of_release_1_2_are_read_and_written_alike()

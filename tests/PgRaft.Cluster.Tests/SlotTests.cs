@@ -151,8 +151,10 @@ public sealed class SlotTests : ServerTest
         var (_, primary) = await StartAsync("'sync'");
         await Consumers.CreateSlotAsync(primary, "cdc");
         string mark = Path.Combine(primary.DataDirectory, "pg_replslot", "cdc", "pgraft");
-        Task IsOwnAsync() =>
-            Poll.UntilAsync("a mark", () => File.ReadAllText(mark) == "timeline 1 fork 0/0\n");
+        string golden = await File.ReadAllTextAsync(
+            Path.Combine(TestRun.Top, "tests/PgRaft.Cluster.Tests/golden/slot_mark_v1.txt"),
+            TestContext.Current.CancellationToken);
+        Task IsOwnAsync() => Poll.UntilAsync("a mark", () => File.ReadAllText(mark) == golden);
         await IsOwnAsync();
 
         await File.WriteAllTextAsync(

@@ -24,6 +24,13 @@ public sealed class FailoverStateTests
 
     private readonly StateMachine _machine = new();
 
+    [Theory]
+    [InlineData("pgraft.read_consistency", true)]
+    [InlineData("pgraft.clone_command", true)]
+    [InlineData("pgraft.replica_of", false)]
+    public void Only_settings_that_fit_all_servers_can_be_the_clusters(string name, bool fits) =>
+        Assert.Equal(fits, ClusterSettings.IsAllowed(new ClusterSetting(name, "value")));
+
     [Fact]
     public void A_change_counts_only_in_the_state_that_it_was_decided_in()
     {

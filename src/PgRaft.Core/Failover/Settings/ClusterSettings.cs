@@ -33,7 +33,7 @@ public sealed record ClusterSettings(long Revision, IReadOnlyList<ClusterSetting
         "election_timeout", "heartbeat_interval", "request_timeout", "snapshot_interval",
         "max_log_entries", "batch_size", "max_batch_delay", "compaction_threshold",
         "max_value_size", "metrics_enabled", "metrics_port", "metrics_address",
-        "role_change_command",
+        "role_change_command", "clone_command", "read_consistency",
     ];
 
     // A star stands for any end.
