@@ -57,14 +57,14 @@ public sealed class FileTests : IDisposable
     public void A_witness_reads_the_cluster_settings_of_release_1_2_and_writes_them_alike()
     {
         var witness = new LocalServer($"{_directory}/data", _directory);
-        var settings = new WitnessSettings(witness);
+        string text = File.ReadAllText($"{Golden}/cluster.conf");
         Directory.CreateDirectory(witness.Home);
-        File.WriteAllText(settings.OwnFile, "pgraft.node_id = 3\npgraft.election_timeout = 1s\n");
-        File.Copy($"{Golden}/cluster.conf", $"{witness.Home}/cluster.conf");
 
-        Assert.Equal(2000, settings.ReadOptions(Assert.Fail).Node.ElectionTimeoutMs);
-        Assert.False(settings.KeepOfCluster(
-            [("pgraft.max_value_size", "2MB"), ("pgraft.election_timeout", "2s"), ("x", "y")]));
+        var read = ConfigText.Parse(text, "cluster.conf");
+        new WitnessSettings(witness).KeepOfCluster(read.Select(s => (s.Key, s.Value)).Reverse());
+
+        Assert.Equal("2s", read["pgraft.election_timeout"]);
+        Assert.Equal(text, File.ReadAllText($"{witness.Home}/cluster.conf"));
     }
 
     [Fact]
