@@ -160,6 +160,10 @@ PGRAFT_NORETURN extern void pgraft_raise_not_running(void);
 extern int64 pgraft_boot_ms(void);
 extern int64 pgraft_now_ns(void);
 
+/* ---- spawn.c ---- */
+
+extern int	pgraft_spawn(char *const arguments[], pid_t *child);
+
 /* ---- role.c ---- */
 
 extern uint64 pgraft_pack_role(const char *role);

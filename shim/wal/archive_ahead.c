@@ -33,15 +33,18 @@ static bool
 fetch(const char *name)
 {
 	StringInfo	command = makeStringInfo();
+	char	   *arguments[] = {"timeout", "-k", "1", LIMIT_S, "/bin/sh", "-c", NULL, NULL};
+	pid_t		child;
 	int			status;
 
+	/* That the archive lacks the file is the usual answer, and no news. */
+	appendStringInfoString(command, "exec </dev/null >/dev/null 2>&1; ");
 	pgraft_append_fetch(command, recoveryRestoreCommand, name);
+	arguments[lengthof(arguments) - 2] = command->data;
 	(void) unlink(PGRAFT_FETCHED);
-	if (setenv("PGRAFT_FETCH", command->data, 1) != 0)
+	if (pgraft_spawn(arguments, &child) != 0 || waitpid(child, &status, 0) != child)
 		return false;
-	status = system("timeout -k 1 " LIMIT_S " sh -c \"$PGRAFT_FETCH\" </dev/null >/dev/null 2>&1; exit $?");
-	(void) unsetenv("PGRAFT_FETCH");
-	if (WIFEXITED(status) && (WEXITSTATUS(status) == TIMED_OUT || WEXITSTATUS(status) == 128 + SIGKILL))
+	if (WIFSIGNALED(status) || WEXITSTATUS(status) == TIMED_OUT)
 		ereport(LOG,
 				(errmsg("pgraft: \"restore_command\" did not answer within " LIMIT_S " s"),
 				 errdetail("It is not known whether the archive has later WAL than this server.")));

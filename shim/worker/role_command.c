@@ -5,14 +5,13 @@
  * One runs at a time, and always for the present role: one for an earlier role is killed.
  * Nothing waits for it but a worker that ends, so that it cannot overtake the next worker's.
  *
- * Threading: the worker's main thread.  posix_spawn is safe beside the core's threads.
+ * Threading: the worker's main thread.
  *
  * On failure: a warning, and the command is repeated.
  */
 #include "worker/worker.h"
 
 #include <signal.h>
-#include <spawn.h>
 #include <sys/wait.h>
 
 #include "common/hashfn.h"
@@ -22,8 +21,6 @@
 #define REPEAT_MS 5000
 #define LAST_LIMIT_MS 1000
 #define LAST_POLL_MS 2
-
-extern char **environ;
 
 static const char primary[] = "primary";
 static const char standby[] = "standby";
@@ -64,20 +61,9 @@ command_for(const char *role)
 static void
 start(const char *role)
 {
-	char	   *arguments[] = {"sh", "-c", command_for(role), NULL};
-	posix_spawnattr_t attributes;
-	sigset_t	signals;
-	int			error;
+	char	   *arguments[] = {"/bin/sh", "-c", command_for(role), NULL};
+	int			error = pgraft_spawn(arguments, &child);
 
-	(void) posix_spawnattr_init(&attributes);
-	sigfillset(&signals);
-	(void) posix_spawnattr_setsigdefault(&attributes, &signals);
-	sigemptyset(&signals);
-	(void) posix_spawnattr_setsigmask(&attributes, &signals);
-	(void) posix_spawnattr_setflags(&attributes,
-									POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-	error = posix_spawn(&child, "/bin/sh", NULL, &attributes, arguments, environ);
-	(void) posix_spawnattr_destroy(&attributes);
 	pfree(arguments[2]);
 	told_role = role;
 	due_ms = pgraft_boot_ms() + LIMIT_MS;
