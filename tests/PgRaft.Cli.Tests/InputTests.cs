@@ -108,7 +108,11 @@ public sealed class InputTests
             root.Parse([verb.Name, "--help"]).Invoke(new() { Output = help });
             string[] examples = $"{help}".Split("Examples:")[1].Split("\n  pgraft ")[1..];
             Assert.NotEmpty(examples);
-            Assert.All(examples, e => Assert.Empty(root.Parse(e.Split('\n', '>')[0]).Errors));
+
+            // Unlike a shell, this parser knows only double quotes.
+            Assert.All(
+                examples,
+                e => Assert.Empty(root.Parse(e.Split('\n', '>')[0].Replace('\'', '"')).Errors));
         }
     }
 }

@@ -2,6 +2,7 @@
 using System.Globalization;
 using System.Numerics;
 using Npgsql;
+using PgRaft.Cluster.Tests.Columns;
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
@@ -22,6 +23,8 @@ public sealed class CommitOutcomeTests : ServerTest
     private const int Mark = 7;
 
     [Fact]
+    [ValuesOf("pgraft_commit_token")]
+    [ValuesOf("pgraft_commit_outcome")]
     public async Task Every_server_tells_the_outcome_once_the_standbys_have_it()
     {
         var cluster = await LostCommits.StartAsync();
