@@ -34,7 +34,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft_log_get_replication_status()'), ('pgraft_kv_get_stats()'), ('pgraft_set_debug(false)'),
 	('pgraft_init()'), ('pgraft_add_node(4, ''127.0.0.1'', 7004)'), ('pgraft_remove_node(2)'),
 	('pgraft_update_node(2, ''127.0.0.1'', 7004)'), ('pgraft_transfer_leadership(2)'),
-	('pgraft_test()'), ('pgraft_node(2)'),
+	('pgraft_test()'), ('pgraft_node(2)'), ('pgraft_add_replica(4)'),
 	('pgraft_replicate_entry(''data'')'), ('pgraft_log_append(1, ''data'')'),
 	('pgraft_log_commit(1)'), ('pgraft_log_apply(1)'), ('pgraft_log_get_entry(1)'),
 	('pgraft_log_sync_with_leader()'),
