@@ -33,7 +33,7 @@ public sealed class BackupToolTests : ProgramTest
 
         var third = await JoinAsync(invitation);
         await first.AwaitHealthyAsync();
-        await first.ExpectAsync(0, "Node 2 is the primary", "switchover", "--to", "2");
+        await third.ExpectAsync(0, "Node 2 is the primary", "switchover", "--to", "2");
         await second.AwaitHealthyAsync();
         await second.SqlAsync("INSERT INTO t VALUES (4)");
         await third.ExpectAsync(0, "Node 3 follows", "reinit", "--clone-command", restore);
