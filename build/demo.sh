@@ -262,6 +262,10 @@ kill_primary()
         [ "$(sql "$node" 'SELECT pg_is_in_recovery()')" = t ] || primary=$node
     done
     tell "node $primary took over by itself; no order was acknowledged for $(longest_pause)"
+
+    # Until the machine's first process has waited for it, no server starts in its directory.
+    timeout "$((FAILOVER_DEADLINE_MS / 1000))" tail -s 0.05 --pid="$postmaster" -f /dev/null ||
+        fail "the postmaster of node 1 has not ended"
 }
 
 # As a standby it follows until it is compared.
