@@ -89,7 +89,7 @@ _PG_init(void)
 		if (IsPostmasterEnvironment && !pgraft_is_trial_start())
 		{
 			pgraft_note_recovery();
-			pgraft_rejoin_install();
+			pgraft_rejoin_install(pgraft_has_met_higher_limits);
 			pgraft_take_pending_settings();
 			pgraft_fit_limits();
 			pgraft_wrap_commands();

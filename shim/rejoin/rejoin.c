@@ -57,6 +57,7 @@ typedef struct Task
 } Task;
 
 static shmem_startup_hook_type previous_startup_hook = NULL;
+static bool (*needs_higher_limits) (void);
 
 /* One that cannot be read is not taken for none: the data may be half replaced. */
 static bool
@@ -293,6 +294,9 @@ carry_out(void)
  * need WAL from the primary, and only the worker knows where that is.  It also never again
  * starts workers of other extensions that have ended in order.  A new postmaster starts
  * them all at once.
+ *
+ * With an error in the configuration the old one stays, unless its limits are too low: its
+ * startup process would fail, and after a crash PostgreSQL 18 then waits for ever.
  */
 static void
 on_crash_restart(int code, Datum arg)
@@ -308,13 +312,14 @@ on_crash_restart(int code, Datum arg)
 	(void) sigprocmask(SIG_BLOCK, &BlockSig, &before);
 	while (!pgraft_settings_allow_start())
 	{
-		if (!has_task)
+		if (!has_task && !needs_higher_limits())
 		{
 			(void) sigprocmask(SIG_SETMASK, &before, NULL);
 			return;
 		}
 		ereport(LOG,
-				(errmsg("pgraft: this server waits to be rewound or copied, because it could not start with its configuration"),
+				(errmsg("pgraft: this server waits to %s, because it could not start with its configuration",
+						has_task ? "be rewound or copied" : "start with higher limits"),
 				 errhint("Correct the error above. The server goes on by itself.")));
 		pgraft_pause(CONFIGURATION_PAUSE_S);
 	}
@@ -338,10 +343,11 @@ at_shmem_startup(void)
  * In the postmaster, once the settings are known.
  */
 void
-pgraft_rejoin_install(void)
+pgraft_rejoin_install(bool (*has_met_higher_limits) (void))
 {
 	Task		task;
 
+	needs_higher_limits = has_met_higher_limits;
 	if (read_task(&task))
 	{
 		(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);

@@ -81,7 +81,7 @@ extern void pgraft_check_restored_data(void);
 
 /* ---- rejoin.c: a diverged server becomes a standby, in stages ---- */
 
-extern void pgraft_rejoin_install(void);
+extern void pgraft_rejoin_install(bool (*has_met_higher_limits) (void));
 extern bool pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server);
 extern bool pgraft_plan_rejoin(int32 join, int64 epoch, const char *source);
 
