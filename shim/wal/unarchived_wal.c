@@ -384,7 +384,8 @@ pgraft_count_unarchived(bool is_primary, uint64 role)
 	count = list_length(pgraft_list_ready_wal());
 	if (count > 0 && is_primary && pgraft_is_unregistered())
 		count = 0;
-	changed_ms = role != last_role || (!is_primary && count < before) ? now_ms : changed_ms;
+	if (role != last_role || (count < before && pgraft_upstream_of(role) != pgraft_node_id))
+		changed_ms = now_ms;
 	last_role = role;
 	if (count > 0 && now_ms - changed_ms < WAKE_FOR_MS && now_ms - woken_ms >= WAKE_MS)
 	{

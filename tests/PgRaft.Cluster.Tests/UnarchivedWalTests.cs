@@ -101,14 +101,14 @@ public sealed class UnarchivedWalTests : ServerTest
     {
         var cluster = await StartAsync(canRestore: true);
         var old = cluster.Servers[1];
-        string[] waiting = await FillAsync(old, segments: 7);
+        string[] waiting = await FillAsync(old, segments: 15);
         await old.KillAsync();
         await cluster.PrimaryAsync();
         old.Settings["archive_command"] =
-            old.Settings["archive_command"].Replace("&& test", "&& sleep 15 && test");
+            old.Settings["archive_command"].Replace("&& test", "&& sleep 6 && test");
         File.Delete(OutageOf(old));
         await old.TryStartAsync();
-        await _archive.WaitForAsync(waiting[..5], 2 * Patience);
+        await _archive.WaitForAsync(waiting[..12], 2 * Patience);
 
         int seen = old.Log().Length;
         await File.WriteAllTextAsync(OutageOf(old), "", TestContext.Current.CancellationToken);
