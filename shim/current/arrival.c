@@ -21,9 +21,9 @@
 #include "current/current.h"
 
 #include "access/xact.h"
-#include "libpq/libpq.h"
 #include "libpq/pqformat.h"
 #include "pgstat.h"
+#include "shared/client_socket.h"
 #include "storage/sinval.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
@@ -39,7 +39,6 @@
 #define BEGINNINGS "QPBDEF"
 
 static const PQcommMethods *next_methods;
-static PQcommMethods methods;
 
 static bool reads_after_flush = false;
 static PgraftSequel sequel = PGRAFT_SEQUEL_NONE;
@@ -224,9 +223,7 @@ flush(void)
 void
 pgraft_watch_arrivals(void)
 {
-	next_methods = PqCommMethods;
-	methods = *PqCommMethods;
-	methods.putmessage = put_message;
-	methods.flush = flush;
-	PqCommMethods = &methods;
+	static PQcommMethods methods = {.putmessage = put_message, .flush = flush};
+
+	next_methods = pgraft_intercept_socket(&methods);
 }

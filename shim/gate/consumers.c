@@ -18,11 +18,11 @@
 #include "gate/consumers.h"
 
 #include "access/xlog_internal.h"
-#include "libpq/libpq.h"
 #include "libpq/pqformat.h"
 #include "replication/decode.h"
 #include "replication/logical.h"
 #include "replication/walsender_private.h"
+#include "shared/client_socket.h"
 #include "slots/slots.h"
 #include "tcop/tcopprot.h"
 #include "utils/timestamp.h"
@@ -31,7 +31,6 @@
 #define LOOK_MS 100
 #define KEEPALIVE_MS 1000
 
-static PQcommMethods methods;
 static const PQcommMethods *next_methods;
 static bool is_streaming = false;
 
@@ -107,7 +106,7 @@ await_standbys(XLogRecPtr upto)
 static inline void
 hold_back(XLogRecPtr upto)
 {
-	if (upto > safe_lsn && pgraft_slots_are_managed() && !RecoveryInProgress() && !is_safe(upto))
+	if (upto > safe_lsn && pgraft_is_managed() && !RecoveryInProgress() && !is_safe(upto))
 		await_standbys(upto);
 }
 
@@ -195,7 +194,7 @@ put_message(char type, const char *bytes, size_t size)
 {
 	bool		begins = type == 'W' && MyReplicationSlot != NULL && SlotIsLogical(MyReplicationSlot);
 
-	if (begins && pgraft_slots_are_managed() && !RecoveryInProgress())
+	if (begins && pgraft_is_managed() && !RecoveryInProgress())
 		hold_back(pgraft_check_consumer(requested_start()));
 	hold_message(type, bytes);
 	if (type == 'W' || type == 'E' || type == 'Z')
@@ -218,11 +217,9 @@ put_message_later(char type, const char *bytes, size_t size)
 void
 pgraft_watch_consumer(void)
 {
-	next_methods = PqCommMethods;
-	methods = *PqCommMethods;
-	methods.putmessage = put_message;
-	methods.putmessage_noblock = put_message_later;
-	PqCommMethods = &methods;
+	static PQcommMethods methods = {.putmessage = put_message, .putmessage_noblock = put_message_later};
+
+	next_methods = pgraft_intercept_socket(&methods);
 }
 
 /*

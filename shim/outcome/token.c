@@ -23,7 +23,6 @@
 #include "access/xlog_internal.h"
 #include "access/xloginsert.h"
 #include "catalog/pg_control.h"
-#include "port/pg_crc32c.h"
 #include "storage/fd.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
@@ -39,22 +38,11 @@
 
 PG_FUNCTION_INFO_V1(pgraft_commit_token);
 
-static uint32
-checksum_of(const char *text)
-{
-	pg_crc32c	crc;
-
-	INIT_CRC32C(crc);
-	COMP_CRC32C(crc, text, strlen(text));
-	FIN_CRC32C(crc);
-	return crc;
-}
-
 /* A copy of the database that runs as another cluster has the same system identifier. */
 static uint64
 own_cluster(void)
 {
-	return GetSystemIdentifier() ^ checksum_of(pgraft_cluster_id);
+	return GetSystemIdentifier() ^ pgraft_checksum(pgraft_cluster_id, strlen(pgraft_cluster_id));
 }
 
 static char *
@@ -65,7 +53,7 @@ format_token(const PgraftToken *token)
 								  (unsigned long long) token->timeline_start, (unsigned long long) token->xid,
 								  (unsigned long long) token->lsn, (unsigned long long) token->mark);
 
-	return psprintf("%s-%08x", fields, checksum_of(fields));
+	return psprintf("%s-%08x", fields, pgraft_checksum(fields, strlen(fields)));
 }
 
 /*
@@ -124,8 +112,7 @@ pgraft_read_token_mark(XLogRecPtr lsn, TimeLineID file_timeline, uint64 *mark)
 void
 pgraft_require_managed(const char *function)
 {
-	if (PGRAFT_PERMIT_END(__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST)) ==
-		PGRAFT_PERMIT_NOT_NEEDED)
+	if (!pgraft_is_managed())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pgraft: %s needs a managed database", function),

@@ -45,17 +45,6 @@ typedef struct Mark
 	pg_crc32c	checksum;
 } Mark;
 
-static pg_crc32c
-checksum_of(const void *bytes, size_t size)
-{
-	pg_crc32c	crc;
-
-	INIT_CRC32C(crc);
-	COMP_CRC32C(crc, bytes, size);
-	FIN_CRC32C(crc);
-	return crc;
-}
-
 /* One line of a fixed length, with a checksum of its own. */
 static void
 format_mark(const Mark *mark, char text[MARK_BYTES + 1])
@@ -63,7 +52,7 @@ format_mark(const Mark *mark, char text[MARK_BYTES + 1])
 	int			length = snprintf(text, MARK_BYTES + 1, MARK_FORMAT, mark->system_id, mark->timeline,
 								  mark->lsn, mark->checksum);
 
-	snprintf(text + length, MARK_BYTES + 1 - length, " %08X\n", checksum_of(text, length));
+	snprintf(text + length, MARK_BYTES + 1 - length, " %08X\n", pgraft_checksum(text, length));
 }
 
 static bool
@@ -139,7 +128,7 @@ make_mark(TimeLineID timeline, XLogRecPtr flushed, Mark *mark)
 		flushed -= size;
 		if (end > 0)
 		{
-			*mark = (Mark) {GetSystemIdentifier(), timeline, flushed + end, checksum_of(page.data, end)};
+			*mark = (Mark) {GetSystemIdentifier(), timeline, flushed + end, pgraft_checksum(page.data, end)};
 			return true;
 		}
 	}
@@ -273,7 +262,7 @@ pgraft_lacks_marked_wal(XLogRecPtr *marked)
 			strncmp(name + 8, segment + 8, XLOG_FNAME_LEN - 8) != 0 ||
 			!read_page(psprintf(XLOGDIR "/%s", name), mark.lsn, &page))
 			continue;
-		if (checksum_of(page.data, bytes_before(mark.lsn)) == mark.checksum)
+		if (pgraft_checksum(page.data, bytes_before(mark.lsn)) == mark.checksum)
 			return false;
 		is_overwritten |= strcmp(name, segment) == 0;
 	}

@@ -139,6 +139,14 @@ extern bool pgraft_worker_is_starting(void);
 extern void pgraft_worker_failed(const char *error);
 extern void pgraft_worker_end(int code, Datum arg);
 
+/* Whether this server is a part of a managed database, and so commits only with a permit. */
+static inline bool
+pgraft_is_managed(void)
+{
+	return PGRAFT_PERMIT_END(__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST)) !=
+		PGRAFT_PERMIT_NOT_NEEDED;
+}
+
 /* ---- answers.c: the three questions, and times ---- */
 
 extern TimestampTz pgraft_timestamp_of_unix_us(int64 us);
@@ -159,6 +167,10 @@ PGRAFT_NORETURN extern void pgraft_raise_not_running(void);
 
 extern int64 pgraft_boot_ms(void);
 extern int64 pgraft_now_ns(void);
+
+/* ---- checksum.c ---- */
+
+extern uint32 pgraft_checksum(const void *bytes, size_t size);
 
 /* ---- spawn.c ---- */
 

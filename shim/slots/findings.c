@@ -62,7 +62,7 @@ pgraft_find_in_slots(PgraftFinding *findings)
 	int32		count = 0;
 
 	pgraft_list_slots(&list, false);
-	for (int i = 0; i < list.count && pgraft_slots_are_managed(); i++)
+	for (int i = 0; i < list.count && pgraft_is_managed(); i++)
 	{
 		const PgraftSlot *slot = &list.slots[i];
 		PgraftFinding finding;
@@ -86,7 +86,7 @@ pgraft_missing_slots_query(void)
 	StringInfoData values;
 
 	pgraft_list_slots(&list, true);
-	if (list.count == 0 || RecoveryInProgress() || !pgraft_slots_are_managed())
+	if (list.count == 0 || RecoveryInProgress() || !pgraft_is_managed())
 		return NULL;
 	initStringInfo(&values);
 	for (int i = 0; i < list.count; i++)

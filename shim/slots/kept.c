@@ -24,14 +24,6 @@ pgraft_slots_init(PgraftStandbys *standbys)
 	pg_atomic_init_u32(&standbys->slot_marks, 0);
 }
 
-bool
-pgraft_slots_are_managed(void)
-{
-	uint64		permit = __atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST);
-
-	return PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED;
-}
-
 static bool
 is_of_member(const ReplicationSlot *slot)
 {

@@ -58,9 +58,9 @@ mark_slot(const ReplicationSlotPersistentData *data, TimeLineID timeline)
 	PgraftSlotMark mark;
 	bool		is_marked = pgraft_read_mark(NameStr(data->name), &mark);
 
-	if (is_marked ? mark.timeline == timeline : !pgraft_slots_are_managed())
+	if (is_marked ? mark.timeline == timeline : !pgraft_is_managed())
 		return;
-	if (is_marked && PGRAFT_IS_LOGICAL(data) && pgraft_slots_are_managed())
+	if (is_marked && PGRAFT_IS_LOGICAL(data) && pgraft_is_managed())
 		take_over(data, mark, timeline);
 	else
 		pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {.timeline = timeline});
@@ -102,7 +102,7 @@ pgraft_tend_slots(TimeLineID timeline)
 	static PgraftSlotList now;
 	static bool has_failed = false;
 	static bool was_managed = false;
-	bool		is_managed = pgraft_slots_are_managed();
+	bool		is_managed = pgraft_is_managed();
 	bool		may_log = !has_failed;
 
 	pgraft_list_slots(&now, true);

@@ -16,10 +16,9 @@
  */
 #include "slots/slots.h"
 
-#include "libpq/libpq.h"
+#include "shared/client_socket.h"
 #include "utils/memutils.h"
 
-static PQcommMethods methods;
 static const PQcommMethods *next_methods;
 static bool is_taker = false;
 static bool is_streaming = false;
@@ -36,7 +35,7 @@ static void
 list_present(void)
 {
 	pgraft_list_slots(&present, true);
-	if (present.count > 0 && !pgraft_slots_are_managed())
+	if (present.count > 0 && !pgraft_is_managed())
 		present.count = 0;
 }
 
@@ -66,7 +65,7 @@ describe(StringInfo message, const PgraftSlotList *list, XLogRecPtr flushed)
 
 	memset(&head, 0, sizeof(head));
 	head.type = PGRAFT_SLOTS_MESSAGE;
-	head.is_managed = pgraft_slots_are_managed();
+	head.is_managed = pgraft_is_managed();
 	head.has_mappings = list->count > 0 && pgraft_has_mappings();
 	head.entry_bytes = sizeof(PgraftSlotEntry);
 	head.count = list->count;
@@ -162,11 +161,10 @@ flush_if_writable(void)
 void
 pgraft_serve_member(bool takes_slots)
 {
+	static PQcommMethods methods = {
+		.putmessage = put_message, .putmessage_noblock = put_message_later, .flush_if_writable = flush_if_writable
+	};
+
 	is_taker = takes_slots;
-	next_methods = PqCommMethods;
-	methods = *PqCommMethods;
-	methods.putmessage = put_message;
-	methods.putmessage_noblock = put_message_later;
-	methods.flush_if_writable = flush_if_writable;
-	PqCommMethods = &methods;
+	next_methods = pgraft_intercept_socket(&methods);
 }

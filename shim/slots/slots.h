@@ -63,7 +63,6 @@ typedef struct PgraftSlotList
 #define PGRAFT_IS_LOGICAL(data) OidIsValid((data)->database)
 
 extern void pgraft_slots_init(PgraftStandbys *standbys);
-extern bool pgraft_slots_are_managed(void);
 extern bool pgraft_is_of_cluster(const ReplicationSlotPersistentData *data, bool is_marked);
 extern void pgraft_list_slots(PgraftSlotList *list, bool only_kept);
 extern void pgraft_copy_slot_list(PgraftSlotList *to, const PgraftSlotList *from);

@@ -1,0 +1,36 @@
+/*
+ * client_socket.h
+ *	  Puts functions of the shim between a backend or a WAL sender and its socket, where
+ *	  PostgreSQL has no hook.
+ *
+ * Threading: that process.  Several may be put there; the last is called first.
+ *
+ * On failure: it cannot fail.
+ */
+#ifndef PGRAFT_CLIENT_SOCKET_H
+#define PGRAFT_CLIENT_SOCKET_H
+
+#include "shared/shared.h"
+
+#include "libpq/libpq.h"
+
+/*
+ * For the rest of the session, so own must be static.  Its NULL members stay as they were.
+ * Returns the functions to pass calls on to.
+ */
+static inline const PQcommMethods *
+pgraft_intercept_socket(PQcommMethods *own)
+{
+	const PQcommMethods *next = PqCommMethods;
+
+	own->comm_reset = own->comm_reset ?: next->comm_reset;
+	own->flush = own->flush ?: next->flush;
+	own->flush_if_writable = own->flush_if_writable ?: next->flush_if_writable;
+	own->is_send_pending = own->is_send_pending ?: next->is_send_pending;
+	own->putmessage = own->putmessage ?: next->putmessage;
+	own->putmessage_noblock = own->putmessage_noblock ?: next->putmessage_noblock;
+	PqCommMethods = own;
+	return next;
+}
+
+#endif							/* PGRAFT_CLIENT_SOCKET_H */
