@@ -89,7 +89,8 @@ _PG_init(void)
 		if (IsPostmasterEnvironment && !pgraft_is_trial_start())
 		{
 			pgraft_note_recovery();
-			pgraft_rejoin_install(pgraft_has_met_higher_limits);
+			pgraft_rejoin_at_start();
+			pgraft_crash_restart_install();
 			pgraft_take_pending_settings();
 			pgraft_fit_limits();
 			pgraft_wrap_commands();

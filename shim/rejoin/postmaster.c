@@ -20,6 +20,8 @@
 #include "libpq/hba.h"
 #include "postmaster/syslogger.h"
 
+#define CORRECTION_PAUSE_S 5
+
 #define OUTPUT "rejoin.log"
 #define COMMAND_LINE "/proc/self/cmdline"
 
@@ -139,6 +141,19 @@ pgraft_settings_allow_start(void)
 	check.arguments = lappend(pgraft_own_arguments(), "-Cport");
 	is_kept = !pgraft_run_program(&check) || !load_hba();
 	return !is_kept;
+}
+
+/* Where only a new postmaster can go on.  The purpose follows "waits to" in the log. */
+void
+pgraft_await_correct_settings(const char *purpose)
+{
+	while (!pgraft_settings_allow_start())
+	{
+		ereport(LOG,
+				(errmsg("pgraft: this server waits to %s, because it could not start with its configuration", purpose),
+				 errhint("Correct the error above. The server then starts automatically.")));
+		pgraft_pause(CORRECTION_PAUSE_S);
+	}
 }
 
 /* Whether this postmaster has outlived a restart for that reason. */

@@ -4,15 +4,13 @@
  *
  * pg_rewind needs a data directory that nobody uses.  When the worker ends with
  * status 2, the postmaster ends all its children and is about to start them again;
- * in between it calls on_crash_restart(), which replaces it by a new one.  That finds
+ * in between it is replaced by a new one (replication/crash_restart.c).  That finds
  * the task before it has opened a port, has the program pgraft carry it out
  * (src/PgRaft.Cli/Rejoin), and replaces itself once more, because it had read settings and
  * control file before.
  *
  * The task is a file in data_dir, which outlives whatever happens on the way: any
  * later start goes on with it, from the stage that the file names.
- *
- * Why it is hard: up to PostgreSQL 15 the callback runs inside a signal handler.
  *
  * Threading: the postmaster, which has no children and no other thread then.
  *
@@ -44,7 +42,6 @@
 #define SOURCE_LIMITS "connect_timeout=5 keepalives_idle=5 keepalives_interval=2 keepalives_count=3 tcp_user_timeout=10000"
 
 #define MOST_TRIES 5
-#define CONFIGURATION_PAUSE_S 5
 #define CHECK_AGAIN_MS 2000
 
 /* After a failure that will happen again the member stays in the cluster for so long. */
@@ -55,9 +52,6 @@ typedef struct Task
 	char	   *stage;
 	char	   *source;
 } Task;
-
-static shmem_startup_hook_type previous_startup_hook = NULL;
-static bool (*needs_higher_limits) (void);
 
 /* One that cannot be read is not taken for none: the data may be half replaced. */
 static bool
@@ -287,67 +281,20 @@ carry_out(void)
 	MemoryContextSwitchTo(caller);
 }
 
-/*
- * on_shmem_exit callback.  A server that somebody stops is left alone.
- *
- * After a crash a postmaster starts no worker before a standby takes connections.  That may
- * need WAL from the primary, and only the worker knows where that is.  It also never again
- * starts workers of other extensions that have ended in order.  A new postmaster starts
- * them all at once.
- *
- * With an error in the configuration the old one stays, unless its limits are too low: its
- * startup process would fail, and after a crash PostgreSQL 18 then waits for ever.
- */
-static void
-on_crash_restart(int code, Datum arg)
+bool
+pgraft_has_rejoin_task(void)
 {
-	bool		has_task;
-	sigset_t	before;
-
-	if (proc_exit_inprogress)
-		return;
-	has_task = pgraft_exists(pgraft_in_data_dir(TASK));
-	if (!has_task && !(pgraft_manage_replication && pgraft_exists("standby.signal")))
-		return;
-	(void) sigprocmask(SIG_BLOCK, &BlockSig, &before);
-	while (!pgraft_settings_allow_start())
-	{
-		if (!has_task && !needs_higher_limits())
-		{
-			(void) sigprocmask(SIG_SETMASK, &before, NULL);
-			return;
-		}
-		ereport(LOG,
-				(errmsg("pgraft: this server waits to %s, because it could not start with its configuration",
-						has_task ? "be rewound or copied" : "start with higher limits"),
-				 errhint("Correct the error above. The server goes on by itself.")));
-		pgraft_pause(CONFIGURATION_PAUSE_S);
-	}
-	pgraft_replace_postmaster();
-}
-
-/* Each new life of shared memory needs the callback anew. */
-static void
-at_shmem_startup(void)
-{
-	if (previous_startup_hook)
-		previous_startup_hook();
-	if (MyProcPid == PostmasterPid)
-	{
-		pgraft_prepare_standby_start();
-		on_shmem_exit(on_crash_restart, (Datum) 0);
-	}
+	return pgraft_exists(pgraft_in_data_dir(TASK));
 }
 
 /*
  * In the postmaster, once the settings are known.
  */
 void
-pgraft_rejoin_install(bool (*has_met_higher_limits) (void))
+pgraft_rejoin_at_start(void)
 {
 	Task		task;
 
-	needs_higher_limits = has_met_higher_limits;
 	if (read_task(&task))
 	{
 		(void) sigprocmask(SIG_BLOCK, &BlockSig, NULL);
@@ -355,6 +302,4 @@ pgraft_rejoin_install(bool (*has_met_higher_limits) (void))
 		pgraft_replace_postmaster();
 	}
 	pgraft_check_restored_data();
-	previous_startup_hook = shmem_startup_hook;
-	shmem_startup_hook = at_shmem_startup;
 }

@@ -53,6 +53,7 @@ extern bool pgraft_run_program(const PgraftProgram *program);
 extern List *pgraft_command_line_settings(void);
 extern List *pgraft_own_arguments(void);
 extern bool pgraft_settings_allow_start(void);
+extern void pgraft_await_correct_settings(const char *purpose);
 extern bool pgraft_is_postmaster_kept(void);
 PGRAFT_NORETURN extern void pgraft_replace_postmaster(void);
 
@@ -81,7 +82,8 @@ extern void pgraft_check_restored_data(void);
 
 /* ---- rejoin.c: a diverged server becomes a standby, in stages ---- */
 
-extern void pgraft_rejoin_install(bool (*has_met_higher_limits) (void));
+extern void pgraft_rejoin_at_start(void);
+extern bool pgraft_has_rejoin_task(void);
 extern bool pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server);
 extern bool pgraft_plan_rejoin(int32 join, int64 epoch, const char *source);
 

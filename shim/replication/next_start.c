@@ -29,7 +29,6 @@
 #include "utils/pidfile.h"
 
 #define CHILDREN_LIMIT_S 30
-#define CORRECTION_PAUSE_S 5
 
 /* In data_dir. */
 #define PENDING "settings.pending"
@@ -206,13 +205,8 @@ start_again(int code, Datum arg)
 	wait_for_children();
 
 	/* A postmaster that has outlived an error in pg_hba.conf is the last one that can. */
-	while (!is_unconfirmed() && !pgraft_settings_allow_start())
-	{
-		ereport(LOG,
-				(errmsg("pgraft: this standby waits to start with higher limits, because its configuration has an error"),
-				 errhint("Correct the error above. The server then starts automatically.")));
-		pgraft_pause(CORRECTION_PAUSE_S);
-	}
+	if (!is_unconfirmed())
+		pgraft_await_correct_settings("start with higher limits");
 	pgraft_replace_postmaster();
 }
 

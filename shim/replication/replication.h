@@ -63,6 +63,10 @@ extern bool pgraft_is_trial_start(void);
 extern void pgraft_confirm_start(void);
 extern void pgraft_take_pending_settings(void);
 
+/* ---- crash_restart.c ---- */
+
+extern void pgraft_crash_restart_install(void);
+
 /* ---- limits.c ---- */
 
 extern int	pgraft_limit_in(const ControlFileData *control, const char *name);
