@@ -81,11 +81,15 @@ internal static class ServerProcesses
         return ChildrenOf(postmaster).FirstOrDefault(IsWorker);
     }
 
-    private static bool IsWorker(int pid)
-    {
-        var title = ReadOrNull($"/proc/{pid}/cmdline") ?? "";
-        return title.Contains("pgraft", StringComparison.Ordinal);
-    }
+    /// <summary>The pid of the worker that asks for current reads; there must be one.</summary>
+    public static int AskerOf(int postmaster) => ChildrenOf(postmaster).Single(IsAsker);
+
+    private static bool IsWorker(int pid) => HasInTitle(pid, "pgraft") && !IsAsker(pid);
+
+    private static bool IsAsker(int pid) => HasInTitle(pid, "pgraft current reads");
+
+    private static bool HasInTitle(int pid, string text) =>
+        (ReadOrNull($"/proc/{pid}/cmdline") ?? "").Contains(text, StringComparison.Ordinal);
 
     public static long ResidentBytes(int pid) => MemoryBytes(pid, "VmRSS:");
 
