@@ -21,6 +21,12 @@ extern PGDLLEXPORT void _PG_init(void);
 
 static shmem_startup_hook_type previous_startup_hook = NULL;
 
+static Size
+shared_bytes(void)
+{
+	return MAXALIGN(sizeof(PgraftShared)) + pgraft_questions_bytes() + pgraft_client_watch_bytes();
+}
+
 #if PGRAFT_HAS_SHMEM_REQUEST_HOOK
 static shmem_request_hook_type previous_request_hook = NULL;
 
@@ -29,7 +35,7 @@ request_shmem(void)
 {
 	if (previous_request_hook)
 		previous_request_hook();
-	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)) + pgraft_questions_bytes());
+	RequestAddinShmemSpace(shared_bytes());
 }
 #endif
 
@@ -50,6 +56,7 @@ startup_shmem(void)
 		pgraft_prepare_archiver();
 	}
 	pgraft_questions_init();
+	pgraft_client_watch_init();
 	if (pgraft_create_shared())
 	{
 		pgraft_gate_init(&pgraft_shared()->gate);
@@ -65,7 +72,7 @@ install_shmem_hooks(void)
 	previous_request_hook = shmem_request_hook;
 	shmem_request_hook = request_shmem;
 #else
-	RequestAddinShmemSpace(MAXALIGN(sizeof(PgraftShared)) + pgraft_questions_bytes());
+	RequestAddinShmemSpace(shared_bytes());
 #endif
 	previous_startup_hook = shmem_startup_hook;
 	shmem_startup_hook = startup_shmem;

@@ -7,8 +7,7 @@
  * lookup of its tables.  A wait there would hold up the replay that it waits for, and could
  * not find a table that was just created.  But what a backend sends can be intercepted, and
  * after some messages its next step is to read.  There the session waits for its client by
- * itself, looks at the first byte without taking it, and catches up.  Meanwhile it does what
- * PostgreSQL does for an idle session.
+ * itself (idle.c), and catches up.
  *
  * GSSAPI encryption has a buffer that cannot be looked into.  There only a transaction that
  * starts with BEGIN catches up.
@@ -22,20 +21,11 @@
 
 #include "access/xact.h"
 #include "libpq/pqformat.h"
-#include "pgstat.h"
 #include "shared/client_socket.h"
-#include "storage/sinval.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
 
-/* Messages of the protocol: from the server, */
-#define READY_FOR_QUERY 'Z'
-#define COMMAND_COMPLETE 'C'
-#define CLOSE_COMPLETE '3'
-#define ERROR_RESPONSE 'E'
-
-/* and from the client.  Query, Parse, Bind, Describe, Execute and FunctionCall begin a transaction. */
-#define FLUSH 'H'
+/* Query, Parse, Bind, Describe, Execute and FunctionCall begin a transaction. */
 #define BEGINNINGS "QPBDEF"
 
 static const PQcommMethods *next_methods;
@@ -49,81 +39,25 @@ pgraft_expect(PgraftSequel next)
 	sequel = next;
 }
 
-static bool
-has_hidden_buffer(void)
-{
-#ifdef ENABLE_GSS
-	return be_gssapi_get_enc(MyProcPort);
-#else
-	return false;
-#endif
-}
-
-static bool
-has_buffered_input(void)
-{
-#ifdef USE_OPENSSL
-	if (MyProcPort->ssl_in_use && SSL_pending(MyProcPort->ssl) > 0)
-		return true;
-#endif
-	return pgraft_has_unread_input();
-}
-
-/* As ProcessClientReadInterrupt(), which does nothing before PostgreSQL itself reads. */
-static void
-attend_while_idle(void)
-{
-	CheckClientConnectionPending = false;
-	CHECK_FOR_INTERRUPTS();
-	QueryCancelPending = false;
-	pgraft_report_idle_statistics();
-	if (catchupInterruptPending)
-		ProcessCatchupInterrupt();
-}
-
-/* The type of the client's next message, or EOF.  PostgreSQL notices a dead postmaster in its read. */
-static int
-await_message(void)
-{
-	WaitEvent	event = {.events = WL_LATCH_SET};
-	int			type;
-
-	HOLD_CANCEL_INTERRUPTS();
-	while (event.events == WL_LATCH_SET)
-	{
-		attend_while_idle();
-		if (has_buffered_input())
-			break;
-		ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
-		(void) WaitEventSetWait(FeBeWaitSet, -1, &event, 1, WAIT_EVENT_CLIENT_READ);
-		if (event.events == WL_LATCH_SET)
-			ResetLatch(MyLatch);
-	}
-	pq_startmsgread();
-	type = pq_peekbyte();
-	pq_endmsgread();
-	RESUME_CANCEL_INTERRUPTS();
-	return type;
-}
-
 /* Only where PostgreSQL would wait for the client next. */
 static void
 before_reading(void)
 {
+	uint64		question;
 	int			type;
 
 	if (IsTransactionOrTransactionBlock())
 		return;
 	pgraft_forget_catching_up();
-	if (!pgraft_needs_catching_up() || has_hidden_buffer())
+	if (!pgraft_needs_catching_up() || pgraft_has_hidden_input())
 		return;
-	type = await_message();
-	reads_after_flush = type == FLUSH;
+	type = pgraft_await_request(&question);
+	reads_after_flush = type == PGRAFT_FLUSH;
 	if (type <= 0 || strchr(BEGINNINGS, type) == NULL)
 		return;
 	if (get_timeout_active(IDLE_SESSION_TIMEOUT))
 		disable_timeout(IDLE_SESSION_TIMEOUT, false);
-	pgraft_catch_up();
+	pgraft_catch_up(question);
 }
 
 /* After SET, BEGIN or COMMIT AND CHAIN a transaction runs, and has no snapshot yet. */
@@ -134,7 +68,7 @@ after_command(PgraftSequel next)
 		next == PGRAFT_SEQUEL_STATEMENT)
 	{
 		if (pgraft_needs_catching_up())
-			pgraft_catch_up();
+			pgraft_catch_up(PGRAFT_NEW_QUESTION);
 	}
 	else if (next == PGRAFT_SEQUEL_MESSAGE)
 		before_reading();
@@ -176,7 +110,7 @@ put_error(const char *fields, size_t length)
 	StringInfoData own;
 
 	if (!pgraft_describe_failure(&message, &detail, &hint) || !is_of_catalog(fields, length))
-		return next_methods->putmessage(ERROR_RESPONSE, fields, length);
+		return next_methods->putmessage(PGRAFT_ERROR_RESPONSE, fields, length);
 	initStringInfo(&own);
 	add_field(&own, PG_DIAG_SEVERITY, "ERROR");
 	add_field(&own, PG_DIAG_SEVERITY_NONLOCALIZED, "ERROR");
@@ -185,22 +119,22 @@ put_error(const char *fields, size_t length)
 	add_field(&own, PG_DIAG_MESSAGE_DETAIL, detail);
 	add_field(&own, PG_DIAG_MESSAGE_HINT, hint);
 	pq_sendbyte(&own, '\0');
-	return next_methods->putmessage(ERROR_RESPONSE, own.data, own.len);
+	return next_methods->putmessage(PGRAFT_ERROR_RESPONSE, own.data, own.len);
 }
 
 static int
 put_message(char type, const char *body, size_t length)
 {
-	int			status = type == ERROR_RESPONSE ? put_error(body, length) :
+	int			status = type == PGRAFT_ERROR_RESPONSE ? put_error(body, length) :
 		next_methods->putmessage(type, body, length);
 	PgraftSequel next = sequel;
 
-	reads_after_flush = type == READY_FOR_QUERY;
-	if (type == COMMAND_COMPLETE || type == ERROR_RESPONSE)
+	reads_after_flush = type == PGRAFT_READY_FOR_QUERY;
+	if (type == PGRAFT_COMMAND_COMPLETE || type == PGRAFT_ERROR_RESPONSE)
 		sequel = PGRAFT_SEQUEL_NONE;
-	if (status == 0 && type == COMMAND_COMPLETE)
+	if (status == 0 && type == PGRAFT_COMMAND_COMPLETE)
 		after_command(next);
-	else if (status == 0 && type == CLOSE_COMPLETE)
+	else if (status == 0 && type == PGRAFT_CLOSE_COMPLETE)
 		before_reading();
 	return status;
 }

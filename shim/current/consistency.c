@@ -63,10 +63,11 @@ pgraft_forget_catching_up(void)
 }
 
 /*
- * For a transaction that has no snapshot yet.  Throws no error, and leaves a cancel pending.
+ * For a transaction that has no snapshot yet, by a question that is sent after its request.
+ * Throws no error, and leaves a cancel pending.
  */
 void
-pgraft_catch_up(void)
+pgraft_catch_up(uint64 question)
 {
 	int			limit_ms = pgraft_request_timeout_ms;
 	PgraftPosition position;
@@ -77,7 +78,8 @@ pgraft_catch_up(void)
 	HOLD_CANCEL_INTERRUPTS();
 	do
 	{
-		result = pgraft_ask_primary(&wait, &position);
+		result = pgraft_ask_primary(&wait, question, &position);
+		question = PGRAFT_NEW_QUESTION;
 		if (result == PGRAFT_WAIT_DONE)
 			result = pgraft_await_replay(&wait, &position);
 	} while (result == PGRAFT_WAIT_NEW_EPOCH);
@@ -195,7 +197,7 @@ at_release(ResourceReleasePhase phase, bool is_commit, bool is_top_level, void *
 	if (phase == RESOURCE_RELEASE_AFTER_LOCKS && is_top_level && ActivePortal != NULL &&
 		CurrentResourceOwner == TopTransactionResourceOwner && !proc_exit_inprogress &&
 		pgraft_needs_catching_up())
-		pgraft_catch_up();
+		pgraft_catch_up(PGRAFT_NEW_QUESTION);
 }
 
 /* False where the setting means nothing. */
@@ -224,7 +226,7 @@ assign_consistency(int value, void *extra)
 {
 	if (value == CONSISTENCY_CURRENT && install_in_session() && consistency == CONSISTENCY_OFF &&
 		IsNormalProcessingMode() && !IsTransactionOrTransactionBlock() && RecoveryInProgress())
-		pgraft_catch_up();
+		pgraft_catch_up(PGRAFT_NEW_QUESTION);
 }
 
 /* A value of the configuration file is inherited, and not assigned again. */
@@ -233,6 +235,7 @@ after_authentication(Port *port, int status)
 {
 	if (previous_authentication_hook)
 		previous_authentication_hook(port, status);
+	pgraft_respond_if_asker(port);
 	if (consistency == CONSISTENCY_CURRENT)
 		(void) install_in_session();
 }

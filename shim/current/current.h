@@ -24,10 +24,20 @@ typedef struct PgraftPosition
 
 extern void pgraft_define_position(void);
 extern bool pgraft_is_permitted(uint64 *epoch);
+extern const char *pgraft_show_position(void);
 extern const char *pgraft_parse_position(const char *text, PgraftPosition *position);
 
-/* ---- questions.c: how a standby's sessions ask it ---- */
+/* ---- responder.c: how it answers the worker of a standby (asker.c) ---- */
 
+#define PGRAFT_ASKER_NAME "pgraft current reads"
+#define PGRAFT_ASKER_OPTION "-c pgraft_member.asks=1"
+#define PGRAFT_QUESTION "SHOW " PGRAFT_POSITION_SETTING
+
+extern void pgraft_respond_if_asker(const struct Port *port);
+
+/* ---- waits.c: how a standby's sessions wait ---- */
+
+#define PGRAFT_ALL_BITS PG_UINT32_MAX
 #define PGRAFT_REASON_BYTES 512
 
 typedef enum PgraftWaitResult
@@ -45,18 +55,54 @@ typedef struct PgraftWait
 	char		reason[PGRAFT_REASON_BYTES];	/* of PGRAFT_WAIT_FAILED */
 } PgraftWait;
 
+extern bool pgraft_follows_in(uint64 epoch);
+extern void pgraft_futex_wake(uint32 *counter, uint32 bits);
+extern bool pgraft_futex_wait(uint32 *counter, uint32 seen, uint32 bits, int64 deadline_ns, uint32 event);
+extern PgraftWaitResult pgraft_nap(const PgraftWait *wait, long most_ms);
+extern PgraftWaitResult pgraft_nap_on(const PgraftWait *wait, uint32 *counter, uint32 seen);
+extern PgraftWaitResult pgraft_await_replay(PgraftWait *wait, const PgraftPosition *position);
+
+/* ---- questions.c: how they share a question ---- */
+
+/* In place of a question's number: the next one that is sent. */
+#define PGRAFT_NEW_QUESTION UINT64CONST(0)
+
 extern Size pgraft_questions_bytes(void);
 extern void pgraft_questions_init(void);
-extern PgraftWaitResult pgraft_nap(const PgraftWait *wait, long most_ms);
-extern bool pgraft_follows_in(uint64 epoch);
-extern PgraftWaitResult pgraft_ask_primary(PgraftWait *wait, PgraftPosition *position);
-extern PgraftWaitResult pgraft_await_replay(PgraftWait *wait, const PgraftPosition *position);
+extern PgraftWaitResult pgraft_ask_primary(PgraftWait *wait, uint64 question, PgraftPosition *position);
+extern bool pgraft_has_asker(void);
+
+/* For the worker. */
+extern bool pgraft_become_asker(void);
+extern bool pgraft_is_question_wanted(int64 now_ms);
+extern uint64 pgraft_next_question(void);
+extern void pgraft_begin_question(void);
+extern void pgraft_end_question(const PgraftPosition *position, const char *failure);
+
+/* ---- client_watch.c: how the worker learns of a request before its session does ---- */
+
+extern Size pgraft_client_watch_bytes(void);
+extern void pgraft_client_watch_init(void);
+extern bool pgraft_watch_client(void);
+extern bool pgraft_await_collection(int64 deadline_ns);
+extern uint64 pgraft_question_for_input(void);
+
+/* For the worker. */
+extern int	pgraft_watched_clients(void);
+extern bool pgraft_collect_requests(uint64 question);
+extern void pgraft_wake_collected(void);
+
+/* ---- idle.c: the wait for a client ---- */
+
+extern bool pgraft_has_hidden_input(void);
+extern int	pgraft_await_message(void);
+extern int	pgraft_await_request(uint64 *question);
 
 /* ---- consistency.c: the setting, and what a transaction may do ---- */
 
 extern void pgraft_define_consistency(void);
 extern bool pgraft_needs_catching_up(void);
-extern void pgraft_catch_up(void);
+extern void pgraft_catch_up(uint64 question);
 extern void pgraft_forget_catching_up(void);
 extern bool pgraft_describe_failure(const char **message, const char **detail, const char **hint);
 

@@ -67,8 +67,8 @@ end_of_confirmed(void)
 }
 
 /* The permit last too: a server that is replaced loses it before its list of standbys. */
-static const char *
-show_position(void)
+const char *
+pgraft_show_position(void)
 {
 	static char text[128];
 	PgraftPosition position;
@@ -115,5 +115,5 @@ pgraft_define_position(void)
 							   "What the primary tells a standby for its current reads.",
 							   NULL, &unused, "", PGC_INTERNAL,
 							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
-							   NULL, NULL, show_position);
+							   NULL, NULL, pgraft_show_position);
 }

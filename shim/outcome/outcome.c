@@ -151,7 +151,7 @@ outcome_on_standby(const PgraftToken *token, PgraftWait *wait)
 	XLogRecPtr	seen;
 	Outcome		outcome;
 
-	if (pgraft_ask_primary(wait, &primary) != PGRAFT_WAIT_DONE)
+	if (pgraft_ask_primary(wait, PGRAFT_NEW_QUESTION, &primary) != PGRAFT_WAIT_DONE)
 		return UNKNOWN;
 	brief.give_up_ms = pgraft_boot_ms() + REPLAY_LIMIT_MS;
 	(void) pgraft_await_replay(&brief, &primary);
@@ -162,7 +162,8 @@ outcome_on_standby(const PgraftToken *token, PgraftWait *wait)
 
 	/* A commit shows before its record counts as replayed, but not before it was received. */
 	seen = Max(GetXLogReplayRecPtr(NULL), GetWalRcvFlushRecPtr(NULL, NULL));
-	while (pgraft_ask_primary(wait, &later) == PGRAFT_WAIT_DONE && later.epoch == primary.epoch)
+	while (pgraft_ask_primary(wait, PGRAFT_NEW_QUESTION, &later) == PGRAFT_WAIT_DONE &&
+		   later.epoch == primary.epoch)
 	{
 		if (later.confirmed >= seen)
 			return outcome;

@@ -14,6 +14,18 @@
 
 #include "libpq/libpq.h"
 
+/* Messages of the protocol: from the server, */
+#define PGRAFT_CLOSE_COMPLETE '3'
+#define PGRAFT_COMMAND_COMPLETE 'C'
+#define PGRAFT_DATA_ROW 'D'
+#define PGRAFT_ERROR_RESPONSE 'E'
+#define PGRAFT_ROW_DESCRIPTION 'T'
+#define PGRAFT_READY_FOR_QUERY 'Z'
+
+/* and from the client. */
+#define PGRAFT_FLUSH 'H'
+#define PGRAFT_QUERY 'Q'
+
 /*
  * For the rest of the session, so own must be static.  Its NULL members stay as they were.
  * Returns the functions to pass calls on to.

@@ -95,6 +95,6 @@ extern const char *pgraft_role_name(int32 role);
 /* ---- upstreams.c: whether the other servers can be followed ---- */
 
 extern PgraftFinding *pgraft_try_upstreams(int32 *count);
-extern char *pgraft_ask_upstream(const char *conninfo, const char *query, char **value);
+extern char *pgraft_ask_upstream(const char *conninfo, const char *options, const char *query, char **value);
 
 #endif							/* PGRAFT_SQL_H */

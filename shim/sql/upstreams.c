@@ -45,6 +45,9 @@
 #define CONNECT_LIMIT_MS 2000
 #define QUERY_LIMIT_MS 5000
 
+/* Beyond the kernel's next tick, so that the wait need not set a hardware timer. */
+#define PROMPT_MS 10
+
 /* A primary without a permit lets only readers in, and a standby is not serializable. */
 #define SESSION_OPTIONS \
 	"-c search_path=pg_catalog,pg_temp -c role=none -c local_preload_libraries= " \
@@ -141,7 +144,7 @@ wait_for(const Libpq *libpq, int event, int64 deadline_ns)
 	struct pollfd readable = {.fd = libpq->socket(libpq->connection), .events = POLLIN};
 
 	/* One system call instead of six, for an answer that comes at once. */
-	if (event == WL_SOCKET_READABLE && poll(&readable, 1, 1) > 0)
+	if (event == WL_SOCKET_READABLE && poll(&readable, 1, PROMPT_MS) > 0)
 		return true;
 	for (;;)
 	{
@@ -276,13 +279,13 @@ check_slots(const Libpq *libpq, int32 node_id, PgraftFinding *finding)
 
 /* The same server for a session.  Of two values of a parameter the later counts. */
 static char *
-as_client(const char *conninfo)
+as_client(const char *conninfo, const char *options)
 {
 	bool		has_transaction_timeout = GetConfigOption("transaction_timeout", true, false) != NULL;
 
-	return psprintf("%s replication=false dbname=postgres client_encoding=SQL_ASCII options='%s%s'",
+	return psprintf("%s replication=false dbname=postgres client_encoding=SQL_ASCII options='%s%s %s'",
 					conninfo, SESSION_OPTIONS,
-					has_transaction_timeout ? " -c transaction_timeout=0" : "");
+					has_transaction_timeout ? " -c transaction_timeout=0" : "", options);
 }
 
 /* libpq does not tell the cause of a failure but in words, which may be translated. */
@@ -331,7 +334,7 @@ try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *f
 		add_result(results, node_id, libpq->is_answered ? PGRAFT_REACH_REFUSED : PGRAFT_REACH_NONE, error);
 		return 1;
 	}
-	if ((error = connect_to(libpq, as_client(conninfo))) != NULL)
+	if ((error = connect_to(libpq, as_client(conninfo, ""))) != NULL)
 		findings[0] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
@@ -396,7 +399,7 @@ pgraft_try_upstreams(int32 *count)
  * is kept until it fails or another server is named.
  */
 char *
-pgraft_ask_upstream(const char *conninfo, const char *query, char **value)
+pgraft_ask_upstream(const char *conninfo, const char *options, const char *query, char **value)
 {
 	static Libpq libpq = {.yields_to_reload = true};
 	static char *connected_to = NULL;
@@ -410,7 +413,7 @@ pgraft_ask_upstream(const char *conninfo, const char *query, char **value)
 		if (connected_to != NULL)
 			pfree(connected_to);
 		connected_to = MemoryContextStrdup(TopMemoryContext, conninfo);
-		error = connect_to(&libpq, as_client(conninfo));
+		error = connect_to(&libpq, as_client(conninfo, options));
 	}
 	if (error != NULL || (error = ask(&libpq, query, &row)) != NULL)
 		disconnect(&libpq);

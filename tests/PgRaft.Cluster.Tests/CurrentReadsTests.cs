@@ -70,6 +70,66 @@ public sealed class CurrentReadsTests : ServerTest
         await AssertIdleSessionsAsync(primary, standby);
     }
 
+    // These sessions are woken by the worker, which has asked for them.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Busy_readers_see_every_commit_and_do_not_depend_on_the_worker()
+    {
+        const int Readers = 4;
+        var (primary, standby, _) = await StartAsync();
+        await primary.ExecuteAsync(
+            $"CREATE TABLE counts AS SELECT generate_series(1, {Readers}) AS id, 0 AS n");
+        await Task.WhenAll(Enumerable.Range(1, Readers).Select(async id =>
+        {
+            await using var writer = await Wire.OpenAsync(primary, "-c synchronous_commit=off");
+            await using var own = await Wire.OpenAsync(standby, Current, hasTls: id % 2 == 0);
+            for (int n = 1; n <= 200; n++)
+            {
+                await writer.AskAsync($"UPDATE counts SET n = {n} WHERE id = {id}");
+                Assert.Equal($"{n}", await own.AskAsync($"SELECT n FROM counts WHERE id = {id}"));
+            }
+        }));
+
+        var reader = await OpenAsync(standby, Current, Read, "SET pgraft.request_timeout = 100");
+        int asker = ServerProcesses.AskerOf(standby.Postmaster);
+        await using (await Freezer.ProcessesAsync(asker))
+        {
+            Assert.Equal("40001 The primary has not answered.", await reader.AskAsync(Read));
+            Assert.Equal("40001 The primary has not answered.", await reader.AskAsync(Read));
+            await reader.AskAsync("RESET pgraft.request_timeout");
+            await Command.RunAsync("kill", $"{asker}");
+        }
+
+        Assert.Equal("old", await reader.AskAsync(Read));
+        await AssertQuestionsAreNoStatementsAsync(primary);
+    }
+
+    // The session stands still, so the worker finds the new key and asks, before the commit.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_new_key_of_tls_is_not_taken_for_the_request_that_follows_it()
+    {
+        var (primary, standby, _) = await StartAsync();
+        var other = await OpenAsync(standby, Current, Read);
+        await using var tls = new OpenSslClient(standby);
+        var reader = await Wire.StartAsync(tls.Input, tls.Output, Current);
+        await UntilWaitingAsync(standby, 2, "Client");
+        Task<string> answer;
+        await using (await Freezer.ProcessesAsync(reader.Pid))
+        {
+            await tls.UpdateKeyAsync();
+            await other.AskAsync(Read);
+            await other.AskAsync(Read);
+            await PauseAsync(standby);
+            await primary.ExecuteAsync(Change);
+            answer = reader.AskAsync([.. Wire.Extended(Read), .. Wire.Sync]);
+        }
+
+        await UntilWaitingAsync(standby, 1);
+        await standby.ExecuteAsync(Resume);
+        Assert.Equal("new", await answer);
+    }
+
     [Fact]
     [Trait("Category", "slow")]
     public async Task A_deposed_primary_is_not_believed_and_readers_outlast_a_promotion()
@@ -149,6 +209,15 @@ public sealed class CurrentReadsTests : ServerTest
         await standby.ExecuteAsync(Pause);
         await Poll.UntilAsync("replay is paused", () => standby.ScalarAsync<bool>(
             "SELECT pg_get_wal_replay_pause_state() = 'paused'"));
+    }
+
+    private static async Task AssertQuestionsAreNoStatementsAsync(TestServer primary)
+    {
+        await using var asker = await Wire.OpenAsync(primary, "-c pgraft_member.asks=1");
+        Assert.Matches("^([0-9A-F]+ ){4}", await asker.AskAsync("SHOW pgraft.commit_position"));
+        Assert.Equal("", await primary.ScalarAsync<string>(
+            "SELECT query FROM pg_stat_activity WHERE pid = $1", asker.Pid));
+        Assert.Equal("08P01", await asker.AskAsync(Wire.Query(Read), 'E'));
     }
 
     private static Task<int> AskersAsync(TestServer primary) => primary.ScalarAsync<int>(

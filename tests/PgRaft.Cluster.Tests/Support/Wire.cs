@@ -9,7 +9,7 @@ using System.Text;
 
 namespace PgRaft.Cluster.Tests.Support;
 
-internal sealed class Wire(Stream stream) : IAsyncDisposable
+internal sealed class Wire(Stream requests, Stream answers) : IAsyncDisposable
 {
     public const int HeaderBytes = 5;
     private const int Protocol = 3 << 16;
@@ -30,7 +30,14 @@ internal sealed class Wire(Stream stream) : IAsyncDisposable
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         await socket.ConnectAsync(server.Place.Address, server.Port);
         Stream stream = new NetworkStream(socket, ownsSocket: true);
-        var wire = new Wire(hasTls ? await EncryptAsync(stream) : stream);
+        stream = hasTls ? await EncryptAsync(stream) : stream;
+        return await StartAsync(stream, stream, options);
+    }
+
+    /// <summary>Begins a session over a connection that is there.</summary>
+    public static async Task<Wire> StartAsync(Stream requests, Stream answers, string options)
+    {
+        var wire = new Wire(requests, answers);
         byte[] start = [.. Number(Protocol), .. Text(
             $"user\0{TestRun.SuperUser}\0database\0postgres\0options\0{options}\0")];
         Assert.Equal("", await wire.AskAsync([.. Number(start.Length + sizeof(int)), .. start]));
@@ -59,7 +66,7 @@ internal sealed class Wire(Stream stream) : IAsyncDisposable
     /// <summary>Sends it in one piece; returns as <see cref="ReadAsync"/>.</summary>
     public async Task<string> AskAsync(byte[] messages, char until = 'Z')
     {
-        await stream.WriteAsync(messages);
+        await requests.WriteAsync(messages);
         return await ReadAsync(until);
     }
 
@@ -71,9 +78,9 @@ internal sealed class Wire(Stream stream) : IAsyncDisposable
         byte[] header = new byte[HeaderBytes];
         while (header[0] != until)
         {
-            await stream.ReadExactlyAsync(header).AsTask().WaitAsync(Patience);
+            await answers.ReadExactlyAsync(header).AsTask().WaitAsync(Patience);
             byte[] body = new byte[BinaryPrimitives.ReadInt32BigEndian(header.AsSpan(1)) - 4];
-            await stream.ReadExactlyAsync(body);
+            await answers.ReadExactlyAsync(body);
             Pid = header[0] == 'K' ? BinaryPrimitives.ReadInt32BigEndian(body) : Pid;
             last = (char)header[0] switch
             {
@@ -89,7 +96,7 @@ internal sealed class Wire(Stream stream) : IAsyncDisposable
         return last;
     }
 
-    public ValueTask DisposeAsync() => stream.DisposeAsync();
+    public ValueTask DisposeAsync() => requests.DisposeAsync();
 
     // The certificate is the test's own.
 #pragma warning disable CA5359
