@@ -28,6 +28,17 @@ public sealed class DatabaseRunTests
         Assert.Contains("the archive restore all rows", report, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Read_replicas_that_were_ahead_come_back_and_give_no_stale_read()
+    {
+        var (status, report) = await RunAsync(
+            "--seconds", "1", "--seed", "1", "--faults", "replicas-ahead", "--database", "sync",
+            "--replicas", "2");
+
+        Assert.True(status == 0, report);
+        Assert.Matches("current reads: [1-9]", report);
+    }
+
     // With this seed the one fault hits the primary.
     [Fact]
     public async Task The_controls_show_a_stale_read_and_a_hole_in_the_archive()

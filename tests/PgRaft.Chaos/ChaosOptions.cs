@@ -13,7 +13,7 @@ internal sealed record ChaosOptions
     public const string Usage =
         "PgRaft.Chaos [--seconds N] [--seed N] [--nodes N] [--faults KIND,...] "
         + "[--database async|sync|strict] [--pauses N] [--host-losses N] [--busy SECONDS] "
-        + "[--secure] [--keep-history] [--consumers] "
+        + "[--secure] [--keep-history] [--consumers] [--replicas N] "
         + "[--witness] [--stale-reads] [--blind-swaps] [--archive-hole] [--output DIRECTORY]";
 
     /// <summary>How long faults are injected, founding and final checks not counted.</summary>
@@ -38,6 +38,9 @@ internal sealed record ChaosOptions
 
     /// <summary>A subscriber and pg_recvlogical read the database's inserts.</summary>
     public bool HasConsumers { get; init; }
+
+    /// <summary>So many read replicas follow the database, and have faults too.</summary>
+    public int Replicas { get; init; }
 
     /// <summary>Another one: swaps do not compare and are recorded as if they had.</summary>
     public bool BlindSwaps { get; init; }
@@ -91,8 +94,9 @@ internal sealed record ChaosOptions
             string hole = ArchiveHole ? " --archive-hole" : "";
             string witness = HasWitness ? " --witness" : "";
             string consumers = HasConsumers ? " --consumers" : "";
-            string all = $"{faults}{database}{witness}{consumers}{secure}{stale}{blind}{hole}"
-                .Trim();
+            string replicas = Replicas > 0 ? $" --replicas {Replicas}" : "";
+            string all = ($"{faults}{database}{witness}{consumers}{replicas}"
+                + $"{secure}{stale}{blind}{hole}").Trim();
             return all.Length == 0 ? "" : $" OPTIONS='{all}'";
         }
     }
@@ -117,9 +121,14 @@ internal sealed record ChaosOptions
         }
 
         options.CheckFaults();
-        return options is { HasConsumers: true, Database: null or "async" }
-            ? throw new ArgumentException("--consumers needs --database sync or strict")
-            : options;
+        return options switch
+        {
+            { HasConsumers: true, Database: null or "async" } =>
+                throw new ArgumentException("--consumers needs --database sync or strict"),
+            { Replicas: > 0, Database: null } =>
+                throw new ArgumentException("--replicas needs --database"),
+            _ => options,
+        };
     }
 
     private ChaosOptions? With(string name)
@@ -144,6 +153,7 @@ internal sealed record ChaosOptions
             "--seconds" => this with { Seconds = Number(name, value, 1, 86_400) },
             "--seed" => this with { Seed = Number(name, value, 0, int.MaxValue) },
             "--nodes" => this with { Nodes = Number(name, value, 3, 9) },
+            "--replicas" => this with { Replicas = Number(name, value, 1, 6) },
             "--faults" => this with { Faults = value.Split(',') },
             "--database" => this with { Database = Mode(value) },
             "--pauses" => this with { Pauses = Number(name, value, 1, 1000) },

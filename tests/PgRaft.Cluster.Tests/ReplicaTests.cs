@@ -205,17 +205,11 @@ public sealed class ReplicaTests : ServerTest
             Patience);
     }
 
-    private async Task<TestServer> AddAsync(
-        ManagedCluster cluster, TestServer primary, int id, Action<TestServer>? configure = null)
-    {
-        var replica = await Standby.OfAsync(cluster.Servers, primary, id);
-        await ManagedCluster.SetUpAsync(replica, configure);
-        _httpPorts[id] = HttpPort.Open(replica);
-        replica.Settings["pgraft.manage_replication"] = "on";
-        replica.Settings["pgraft.replica_of"] =
-            $"'{primary.NodeId}={primary.Place.Address}:{primary.RaftPort}'";
-        await primary.ExecuteAsync($"SELECT pgraft_add_replica({id})");
-        await replica.StartAsync();
-        return replica;
-    }
+    private Task<TestServer> AddAsync(
+        ManagedCluster cluster, TestServer primary, int id, Action<TestServer>? configure = null) =>
+        ReadReplica.AddAsync(cluster.Servers, primary, id, replica =>
+        {
+            configure?.Invoke(replica);
+            _httpPorts[id] = HttpPort.Open(replica);
+        });
 }

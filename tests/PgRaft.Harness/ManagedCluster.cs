@@ -84,11 +84,12 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
 
                 return await primary.ScalarAsync<long>(
                     """
-                    SELECT count(*) FROM pg_stat_replication WHERE application_name LIKE 'pgraft_%'
+                    SELECT count(*) FROM pg_stat_replication
+                    WHERE substring(application_name, '^pgraft_([0-9]+)_')::int = ANY ($2)
                     AND flush_lsn BETWEEN $1::pg_lsn AND pg_current_wal_flush_lsn()
                     AND (sync_state = 'quorum' OR (SELECT mode FROM pgraft.failover) = 'async')
                     """,
-                    end);
+                    end, Servers.Servers.Select(s => s.NodeId).ToArray());
             },
             count => count == others,
             deadline);

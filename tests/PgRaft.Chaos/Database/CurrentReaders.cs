@@ -11,8 +11,10 @@ namespace PgRaft.Chaos.Database;
 
 internal sealed class CurrentReaders : IAsyncDisposable
 {
-    private const int RestMs = 20;
-    private const int CallSeconds = 10;
+    private const int RestMs = 50;
+
+    // A busy session waits in another way than one that has rested.
+    private const int ReadsInRow = 5;
     private const string Numbers = """
         SELECT ('0' || split_part(current_setting('pgraft.role'), ':', 1))::bigint
             || ARRAY(SELECT last_number::bigint FROM accounts WHERE id > 0 ORDER BY id)
@@ -24,58 +26,34 @@ internal sealed class CurrentReaders : IAsyncDisposable
         ("BEGIN ISOLATION LEVEL REPEATABLE READ", Numbers),
     ];
 
-    private readonly string _consistency;
-    private readonly Task _running;
-    private volatile bool _isStopping;
+    private readonly Sessions _sessions;
 
     /// <param name="servers">Each must have the accounts.</param>
     /// <param name="isOff">The control: sessions lack the setting, and count as if they had it.
     /// </param>
     public CurrentReaders(IEnumerable<TestServer> servers, bool isOff)
     {
-        _consistency = isOff ? "off" : "current";
-        _running = Task.WhenAll(servers.Select(s => Task.Run(() => KeepReadingAsync(s))));
+        // With the first option a primary that was replaced lets the session in.
+        _sessions = new Sessions(
+            servers,
+            "-c default_transaction_read_only=on "
+                + $"-c pgraft.read_consistency={(isOff ? "off" : "current")}",
+            ReadAsync);
     }
 
     public SeenNumbers Reads { get; } = new("was asked for a current read");
 
-    public async ValueTask DisposeAsync()
-    {
-        _isStopping = true;
-        await _running;
-    }
+    public ValueTask DisposeAsync() => _sessions.DisposeAsync();
 
-    private async Task KeepReadingAsync(TestServer server)
+    private async Task ReadAsync(NpgsqlConnection session, int nodeId, int turn)
     {
-        var settings = server.ConnectionSettings;
-        settings.Timeout = settings.CommandTimeout = CallSeconds;
-
-        // With this a primary that was replaced lets the session in.
-        settings.Options =
-            $"-c default_transaction_read_only=on -c pgraft.read_consistency={_consistency}";
-        while (!_isStopping)
+        var way = Ways[turn % Ways.Length];
+        if (turn == 0)
         {
-            try
-            {
-                await using var session = await TestServer.OpenAsync(settings.ConnectionString);
-                await session.ExecuteAsync($"PREPARE numbers AS {Numbers}");
-                for (int turn = 0; !_isStopping; turn++)
-                {
-                    await ReadAsync(session, server.NodeId, Ways[turn % Ways.Length]);
-                }
-            }
-            catch (Exception e) when (e is NpgsqlException or TimeoutException or IOException
-                or InvalidOperationException)
-            {
-                await Task.Delay(RestMs);
-            }
+            await session.ExecuteAsync($"PREPARE numbers AS {Numbers}");
         }
-    }
 
-    private async Task ReadAsync(
-        NpgsqlConnection session, int nodeId, (string? Begin, string Read) way)
-    {
-        await Task.Delay(RestMs);
+        await Task.Delay(turn % ReadsInRow == 0 ? RestMs : 0);
         long sent = Stopwatch.GetTimestamp();
         await (way.Begin is null ? Task.CompletedTask : session.ExecuteAsync(way.Begin));
         Reads.Add(nodeId, sent, await session.ScalarAsync<long[]>(way.Read));

@@ -62,6 +62,10 @@ internal sealed partial class DatabaseFaults(
         ("kill-witness", (f, _) => f.EndWitnessAsync("-KILL")),
         ("stop-witness", (f, _) => f.EndWitnessAsync("-TERM")),
         ("freeze-witness", (f, _) => f.FreezeAsync([f.Witness!.Pid])),
+        ("kill-replica", (f, s) => f.KillWithReplicaAsync(s)),
+        ("freeze-replica", (f, s) => f.KillBesideFrozenReplicaAsync(s)),
+        ("promote-replica", (f, _) => PromoteAsync(f.AnyReplica())),
+        ("replicas-ahead", (f, _) => f.LoseWalThatReplicasHaveAsync()),
     ];
 
     // Of a failover, by what a standby that lives sees of it.
@@ -117,6 +121,8 @@ internal sealed partial class DatabaseFaults(
     {
         "hang-disk" or "hang-wal-disk" => disks.All(d => d is not null),
         "kill-witness" or "stop-witness" or "freeze-witness" => Witness is not null,
+        "kill-replica" or "freeze-replica" or "promote-replica" or "replicas-ahead" =>
+            Replicas.Count > 0,
         "fill-disk" => walDisks.All(d => d is not null),
         "cut-off" or "slow-replication" => network is not null,
         _ => network is not null || !FaultCatalog.NetworkKinds.Contains(kind),

@@ -1,6 +1,6 @@
 // Chaos for a database that pgraft keeps available: clients insert, move money and read all the
 // time, and faults are injected one after another. After each stretch everything is healed; then
-// there must be a primary that takes writes, every member must follow it, and nothing that was
+// there must be a primary that takes writes, every server must follow it, and nothing that was
 // acknowledged may be missing on any, except what async may lose. At the end the archive must have
 // all of it, too.
 //
@@ -34,10 +34,12 @@ internal sealed class DatabaseRun(
 
     private bool IsAsync => options.Database == "async";
 
+    private IEnumerable<TestServer> AllServers => cluster.Servers.Servers.Concat(faults.Replicas);
+
     /// <returns>0 when all is well, 1 when a promise was broken.</returns>
     public static async Task<int> RunAsync(ChaosOptions options, Action<string> show)
     {
-        var (network, reason) = await NodeNetwork.TryCreateAsync(options.Nodes);
+        var (network, reason) = await NodeNetwork.TryCreateAsync(options.Nodes + options.Replicas);
         using var removed = network;
         if (network is null)
         {
@@ -59,9 +61,19 @@ internal sealed class DatabaseRun(
         await cluster.Servers[1].ExecuteAsync(
             $"SELECT pgraft_configure_failover('{options.Database}')");
         await (witness?.JoinAsync(cluster.Servers[1]) ?? Task.CompletedTask);
+        await using var replicas = new TestCluster();
+        foreach (int id in Enumerable.Range(options.Nodes + 1, options.Replicas))
+        {
+            await ReadReplica.AddAsync(
+                replicas, cluster.Servers[1], id,
+                server => Configure(server, null, archive, witness, options),
+                network?.PlaceOf(id - 1));
+        }
+
         var faults = new DatabaseFaults(cluster, network, disks, walDisks, archive, options)
         {
             Witness = witness,
+            Replicas = replicas.Servers,
         };
         var run = new DatabaseRun(options, cluster, faults, archive, show);
         await run.RunAsync();
@@ -76,6 +88,14 @@ internal sealed class DatabaseRun(
         if (options.HasConsumers)
         {
             server.Settings["wal_level"] = "logical";
+        }
+
+        // Every second replica is in the zone of a member, which feeds it while it is a standby.
+        if (options.Replicas > 0)
+        {
+            int id = server.NodeId;
+            server.Settings["pgraft.zone"] = id > options.Nodes && id % 2 == 0 ? "z2" : $"z{id}";
+            server.Settings["max_wal_senders"] = server.Settings["max_replication_slots"] = "24";
         }
 
         witness?.ShareSecretWith(server);
@@ -98,7 +118,7 @@ internal sealed class DatabaseRun(
         var end = DateTime.UtcNow.AddSeconds(options.Seconds);
         await using var load = await InsertLoad.StartAsync(cluster, clients: 6);
         var first = await cluster.SettledAsync(HealLimit);
-        await InsertLoad.HaveRowsOfAsync(cluster.Servers.Servers, first);
+        await InsertLoad.HaveRowsOfAsync(AllServers, first);
         _maxLagBytes = await first.ScalarAsync<long>("SELECT max_lag_bytes FROM pgraft.failover");
         await using var restore = await RestoreCheck.BeginAsync(archive, first);
         await using var consumers =
@@ -119,6 +139,12 @@ internal sealed class DatabaseRun(
             string evidence = Path.Combine(
                 options.Output, $"{options.Database}-{options.Nodes}-{options.Seed}");
             cluster.SaveLogs(evidence);
+            foreach (var replica in faults.Replicas)
+            {
+                File.Copy(
+                    replica.LogFile, Path.Combine(evidence, $"replica{replica.NodeId}.log"), true);
+            }
+
             restore.SaveEvidence(evidence);
             if (consumers is not null)
             {
@@ -137,9 +163,9 @@ internal sealed class DatabaseRun(
 
     private async Task AllStretchesAsync(InsertLoad load, long accounts, DateTime end)
     {
-        await using var readers = new AccountReaders(cluster.Servers.Servers, accounts);
-        await using var fresh = new FreshReaders(cluster.Servers.Servers, options.StaleReads);
-        await using var current = new CurrentReaders(cluster.Servers.Servers, options.StaleReads);
+        await using var readers = new AccountReaders(AllServers, accounts);
+        await using var fresh = new FreshReaders(AllServers, options.StaleReads);
+        await using var current = new CurrentReaders(AllServers, options.StaleReads);
         int stretch = 1;
         do
         {
@@ -234,8 +260,8 @@ internal sealed class DatabaseRun(
 
         // Throws unless it was the primary all the time: no session outlives its epoch.
         await session.ExecuteAsync(Write);
-        await InsertLoad.HaveRowsOfAsync(cluster.Servers.Servers, primary);
-        foreach (var server in cluster.Servers.Servers)
+        await InsertLoad.HaveRowsOfAsync(AllServers, primary);
+        foreach (var server in AllServers)
         {
             if (await InsertLoad.TotalOnAsync(server) is var total and not 0)
             {
@@ -264,8 +290,8 @@ internal sealed class DatabaseRun(
     private int Report()
     {
         show($"database: {options.Database}, {cluster.Servers.Servers.Count} servers"
-            + $"{(options.HasWitness ? " and a witness" : "")}, seed {options.Seed}, "
-            + $"{options.Seconds} s");
+            + $"{(options.HasWitness ? " and a witness" : "")}, {options.Replicas} read replicas, "
+            + $"seed {options.Seed}, {options.Seconds} s");
         show($"inserts acknowledged: {_acknowledged}, of them lost: {_lost}");
         if (_losses.Count > 0)
         {

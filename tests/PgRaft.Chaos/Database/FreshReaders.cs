@@ -12,12 +12,10 @@ namespace PgRaft.Chaos.Database;
 internal sealed class FreshReaders : IAsyncDisposable
 {
     private const int RestMs = 50;
-    private const int CallSeconds = 10;
     private const int ReadsInTransaction = 20;
 
     private readonly bool _readsAnyway;
-    private readonly Task _running;
-    private volatile bool _isStopping;
+    private readonly Sessions _sessions;
 
     /// <param name="servers">Each must have the accounts.</param>
     /// <param name="readsAnyway">The control: sessions ask to read without a permit, and count as
@@ -25,39 +23,14 @@ internal sealed class FreshReaders : IAsyncDisposable
     public FreshReaders(IEnumerable<TestServer> servers, bool readsAnyway)
     {
         _readsAnyway = readsAnyway;
-        _running = Task.WhenAll(servers.Select(s => Task.Run(() => KeepReadingAsync(s))));
+        _sessions = new Sessions(
+            servers, readsAnyway ? "-c default_transaction_read_only=on" : "",
+            (session, nodeId, _) => ReadSomeAsync(session, nodeId));
     }
 
     public SeenNumbers Reads { get; } = new("called itself read-write");
 
-    public async ValueTask DisposeAsync()
-    {
-        _isStopping = true;
-        await _running;
-    }
-
-    private async Task KeepReadingAsync(TestServer server)
-    {
-        var settings = server.ConnectionSettings;
-        settings.Timeout = settings.CommandTimeout = CallSeconds;
-        settings.Options = _readsAnyway ? "-c default_transaction_read_only=on" : "";
-        while (!_isStopping)
-        {
-            try
-            {
-                await using var session = await TestServer.OpenAsync(settings.ConnectionString);
-                while (!_isStopping)
-                {
-                    await ReadSomeAsync(session, server.NodeId);
-                }
-            }
-            catch (Exception e) when (e is NpgsqlException or TimeoutException or IOException
-                or InvalidOperationException)
-            {
-                await Task.Delay(RestMs);
-            }
-        }
-    }
+    public ValueTask DisposeAsync() => _sessions.DisposeAsync();
 
     // On a standby the locks of an open transaction would hold up replay.
     private async Task ReadSomeAsync(NpgsqlConnection session, int nodeId)
@@ -65,7 +38,7 @@ internal sealed class FreshReaders : IAsyncDisposable
         if (await ReadAsync(session, nodeId))
         {
             await session.ExecuteAsync("BEGIN");
-            for (int i = 0; i < ReadsInTransaction && !_isStopping; i++)
+            for (int i = 0; i < ReadsInTransaction; i++)
             {
                 await ReadAsync(session, nodeId);
             }

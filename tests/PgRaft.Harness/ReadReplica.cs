@@ -1,0 +1,22 @@
+// A read replica of a managed database, set up by hand as docs/replicas.md says.
+//
+// Threading: no state. Failure: as the commands.
+namespace PgRaft.Harness;
+
+internal static class ReadReplica
+{
+    /// <summary>Makes one, which belongs to the owner, and starts it.</summary>
+    public static async Task<TestServer> AddAsync(
+        TestCluster owner, TestServer primary, int nodeId, Action<TestServer> configure,
+        ServerPlace? place = null)
+    {
+        var replica = await Standby.OfAsync(owner, primary, nodeId, place: place);
+        await ManagedCluster.SetUpAsync(replica, configure);
+        replica.Settings["pgraft.manage_replication"] = "on";
+        replica.Settings["pgraft.replica_of"] =
+            $"'{primary.NodeId}={primary.Place.Address}:{primary.RaftPort}'";
+        await primary.ExecuteAsync($"SELECT pgraft_add_replica({nodeId})");
+        await replica.StartAsync();
+        return replica;
+    }
+}
