@@ -23,9 +23,7 @@ internal sealed partial class Consumers : IAsyncDisposable
     {
         Subscriber = subscriber;
         _file = subscriber.LogFile + ".stream";
-        _connection = $"host={string.Join(',', servers.Select(s => s.Place.Address))} "
-            + $"port={string.Join(',', servers.Select(s => s.Port))} user={TestRun.SuperUser} "
-            + "dbname=postgres target_session_attrs=read-write connect_timeout=3";
+        _connection = $"{Standby.ConnectionToPrimaryOf(servers)} dbname=postgres";
     }
 
     public TestServer Subscriber { get; }
@@ -53,9 +51,11 @@ internal sealed partial class Consumers : IAsyncDisposable
         await server.ScalarAsync<int>("SELECT current_setting('server_version_num')::int / 10000");
 
     /// <summary>A logical slot that is to survive.</summary>
-    public static async Task CreateSlotAsync(TestServer primary, string name) =>
+    public static async Task CreateSlotAsync(
+        TestServer primary, string name, bool isTwoPhase = false) =>
         await primary.ExecuteAsync(
             $"SELECT pg_create_logical_replication_slot('{name}', 'test_decoding'"
+            + $", twophase => {isTwoPhase}"
             + (await VersionOfAsync(primary) >= 17 ? ", failover => true)" : ")"));
 
     /// <summary>The rows in the stream so far: the client above, the number below 32 bits.

@@ -31,6 +31,12 @@ internal static class Standby
             $"'{ConnectionTo(primary)} application_name=node_{standby.NodeId}'";
     }
 
+    /// <summary>As docs/slots.md has it.</summary>
+    public static string ConnectionToPrimaryOf(IReadOnlyList<TestServer> servers) =>
+        $"host={string.Join(',', servers.Select(s => s.Place.Address))} "
+        + $"port={string.Join(',', servers.Select(s => s.Port))} user={TestRun.SuperUser} "
+        + "target_session_attrs=read-write connect_timeout=3";
+
     public static string ConnectionTo(TestServer server) =>
         $"host={server.Place.Address} port={server.Port} user={TestRun.SuperUser}";
 }
