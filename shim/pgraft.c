@@ -13,7 +13,7 @@
  */
 #include "worker/worker.h"
 
-#include "current/current.h"
+#include "consumers/consumers.h"
 
 PG_MODULE_MAGIC;
 
@@ -102,6 +102,7 @@ _PG_init(void)
 			pgraft_fit_limits();
 			pgraft_wrap_commands();
 			pgraft_gate_install();
+			pgraft_consumers_install();
 			pgraft_check_streams();
 			pgraft_receiver_install();
 		}

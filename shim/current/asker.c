@@ -56,6 +56,11 @@ fetch_position(PgraftPosition *position)
 	if (pgraft_upstream_of(pg_atomic_read_u64(&pgraft_gate->role)) == 0 || PrimaryConnInfo[0] == '\0')
 		return "this server follows no primary of a managed database at present";
 	failure = pgraft_ask_upstream(conninfo.data, PGRAFT_ASKER_OPTION, PGRAFT_QUESTION, &text);
+	if (failure == NULL && text != NULL && strcmp(text, PGRAFT_UNSUPPORTED) == 0)
+	{
+		*position = (PgraftPosition) {0};
+		return NULL;
+	}
 	if (failure == NULL)
 		failure = pgraft_parse_position(text, position);
 	if (failure == NULL && !pgraft_follows_in(position->epoch))

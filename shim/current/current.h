@@ -17,7 +17,7 @@
 typedef struct PgraftPosition
 {
 	uint64		epoch;			/* as in a permit */
-	TimeLineID	timeline;
+	TimeLineID	timeline;		/* 0 = its release tells no position */
 	XLogRecPtr	commits;		/* every acknowledged commit ends here or before */
 	XLogRecPtr	confirmed;		/* enough standbys have this much; 0 = not known */
 } PgraftPosition;
@@ -31,7 +31,11 @@ extern const char *pgraft_parse_position(const char *text, PgraftPosition *posit
 
 #define PGRAFT_ASKER_NAME "pgraft current reads"
 #define PGRAFT_ASKER_OPTION "-c pgraft_member.asks=1"
-#define PGRAFT_QUESTION "SHOW " PGRAFT_POSITION_SETTING
+
+/* Release 1.1 does not have the setting. */
+#define PGRAFT_UNSUPPORTED "unsupported"
+#define PGRAFT_QUESTION \
+	"SELECT coalesce(current_setting('" PGRAFT_POSITION_SETTING "', true), '" PGRAFT_UNSUPPORTED "')"
 
 extern void pgraft_respond_if_asker(const struct Port *port);
 
@@ -53,6 +57,7 @@ typedef struct PgraftWait
 {
 	int64		give_up_ms;		/* by pgraft_boot_ms() */
 	char		reason[PGRAFT_REASON_BYTES];	/* of PGRAFT_WAIT_FAILED */
+	bool		is_unsupported; /* it has failed for the primary's release */
 } PgraftWait;
 
 extern bool pgraft_follows_in(uint64 epoch);

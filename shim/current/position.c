@@ -48,22 +48,14 @@ end_of_commits(void)
 	return end;
 }
 
-/* Under load the standbys never have all, so an earlier end is kept until they have that. */
+/* What is confirmed stays so when a standby leaves. */
 static XLogRecPtr
 end_of_confirmed(void)
 {
-	static XLogRecPtr confirmed = InvalidXLogRecPtr;
-	static XLogRecPtr awaited = InvalidXLogRecPtr;
-	XLogRecPtr	flushed = pgraft_flushed_lsn();
+	static XLogRecPtr highest = InvalidXLogRecPtr;
+	XLogRecPtr	confirmed = highest < pgraft_flushed_lsn() ? pgraft_confirmed_lsn() : highest;
 
-	if (confirmed == flushed || pgraft_standbys_have(flushed, SYNCHRONOUS_COMMIT_REMOTE_FLUSH))
-		confirmed = awaited = flushed;
-	else if (pgraft_standbys_have(awaited, SYNCHRONOUS_COMMIT_REMOTE_FLUSH))
-	{
-		confirmed = awaited;
-		awaited = flushed;
-	}
-	return confirmed;
+	return highest = Max(highest, confirmed);
 }
 
 /* The permit last too: a server that is replaced loses it before its list of standbys. */

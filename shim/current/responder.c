@@ -2,7 +2,7 @@
  * responder.c
  *	  On the primary: answers the worker of a standby without a statement or a transaction.
  *
- * The question is a SHOW, and the answer looks like PostgreSQL's.  But there are thousands a
+ * The question is a query, and the answer looks like PostgreSQL's.  But there are thousands a
  * second, which would cost twice as much as statements, and fill the log and the statistics.
  *
  * Threading: the backend of a session with PGRAFT_ASKER_OPTION.  It leaves a question to
@@ -32,7 +32,7 @@ read_question(void)
 	if (pq_getmessage(&message, PQ_SMALL_MESSAGE_LIMIT) != 0 || strcmp(message.data, PGRAFT_QUESTION) != 0)
 		ereport(FATAL,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
-				 errmsg("pgraft: a session with the option \"" PGRAFT_ASKER_OPTION "\" can only run " PGRAFT_QUESTION)));
+				 errmsg("pgraft: a session with the option \"" PGRAFT_ASKER_OPTION "\" can only ask for the primary's position")));
 }
 
 /* One column of text, which is not of a table. */
@@ -60,7 +60,7 @@ send_answer(const char *position)
 	pq_sendint32(&message, (uint32) strlen(position));
 	pq_sendbytes(&message, position, (int) strlen(position));
 	pq_endmessage_reuse(&message);
-	(void) next_methods->putmessage(PGRAFT_COMMAND_COMPLETE, "SHOW", sizeof("SHOW"));
+	(void) next_methods->putmessage(PGRAFT_COMMAND_COMPLETE, "SELECT 1", sizeof("SELECT 1"));
 	(void) next_methods->putmessage(PGRAFT_READY_FOR_QUERY, "I", 1);
 	return next_methods->flush();
 }

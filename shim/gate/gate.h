@@ -88,6 +88,7 @@ extern bool pgraft_admit_copy(const struct Port *port);
 extern void pgraft_admit_standby(const char *application_name, const char *options);
 extern void pgraft_set_tokens(const PgraftOrder *order);
 extern bool pgraft_standbys_have(XLogRecPtr upto, int commit_level);
+extern XLogRecPtr pgraft_confirmed_lsn(void);
 extern void pgraft_list_standbys(PgraftDatabase *seen);
 extern bool pgraft_set_quorum(int needed, const int32 *node_ids, int count);
 

@@ -20,7 +20,7 @@
  *
  * On failure: a member without a place cannot connect.
  */
-#include "gate/consumers.h"
+#include "gate/gate.h"
 
 #include "access/xact.h"
 #include "libpq/libpq-be.h"
@@ -38,7 +38,8 @@ pgraft_standbys_init(PgraftStandbys *standbys)
 {
 	pg_atomic_init_u64(&standbys->quorum, 0);
 	SpinLockInit(&standbys->lock);
-	pgraft_consumers_init(standbys);
+	ConditionVariableInit(&standbys->confirmed);
+	pg_atomic_init_u32(&standbys->is_awaited, 0);
 	pgraft_slots_init(standbys);
 }
 
@@ -190,8 +191,6 @@ pgraft_admit_standby(const char *application_name, const char *options)
 	bool		is_proven;
 
 	forget_process(MyProcPid);
-	if (am_db_walsender)
-		pgraft_watch_consumer();
 
 	/* PostgreSQL compares the names of synchronous standbys without regard to case. */
 	if (application_name == NULL ||

@@ -57,7 +57,7 @@ typedef struct PgraftStandbys
 	slock_t		lock;			/* for all below; backends read pids without it */
 	bool		has_tokens;		/* not while every leader was of release 1.1 */
 	PgraftStandby places[PGRAFT_MAX_STANDBYS];
-	ConditionVariable confirmed;	/* one has more WAL; see consumers.c */
+	ConditionVariable confirmed;	/* one has more WAL; see consumers/hold.c */
 	pg_atomic_uint32 is_awaited;	/* somebody sleeps on that */
 	pg_atomic_uint32 slot_moves;	/* counts changes of the kept slots */
 	pg_atomic_uint32 slot_marks;	/* and of their marks */

@@ -214,7 +214,8 @@ public sealed class CurrentReadsTests : ServerTest
     private static async Task AssertQuestionsAreNoStatementsAsync(TestServer primary)
     {
         await using var asker = await Wire.OpenAsync(primary, "-c pgraft_member.asks=1");
-        Assert.Matches("^([0-9A-F]+ ){4}", await asker.AskAsync("SHOW pgraft.commit_position"));
+        Assert.Matches("^([0-9A-F]+ ){4}", await asker.AskAsync(
+            "SELECT coalesce(current_setting('pgraft.commit_position', true), 'unsupported')"));
         Assert.Equal("", await primary.ScalarAsync<string>(
             "SELECT query FROM pg_stat_activity WHERE pid = $1", asker.Pid));
         Assert.Equal("08P01", await asker.AskAsync(Wire.Query(Read), 'E'));

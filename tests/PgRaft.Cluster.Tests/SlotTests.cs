@@ -35,12 +35,9 @@ public sealed class SlotTests : ServerTest
         await using var other = await FreezeSendersAsync(primary, "3");
         await InsertUnconfirmedAsync(primary, 2);
         await AreHeldAsync(primary);
-        if (await Consumers.VersionOfAsync(primary) >= 15)
-        {
-            var held = await Assert.ThrowsAsync<Npgsql.PostgresException>(
-                () => primary.ExecuteAsync($"SET statement_timeout = 500; {Changes}"));
-            Assert.Equal("57014", held.SqlState);
-        }
+        await IsHeldAsync(primary, Changes);
+        await IsHeldAsync(
+            primary, "SELECT pg_replication_slot_advance('cdc', pg_current_wal_flush_lsn())");
 
         await primary.ExecuteAsync("SELECT pgraft_configure_failover(failover_after => '3 s')");
         slow.Abandon();
@@ -93,6 +90,71 @@ public sealed class SlotTests : ServerTest
         Assert.Equal(4, await consumers.HaveRowsOfAsync(last));
         await first.StartAsync();
         await HaveSlotsAsync(cluster.Servers.Servers, "backup own stream subscriber");
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Decoding_on_a_standby_waits_for_the_other_standbys_and_delays_no_shutdown()
+    {
+        string version = await Command.RunPostgresAsync("postgres", "-V");
+        Assert.SkipWhen(version.Split(' ', '.')[2] is "14" or "15", "standbys decode from 16 on");
+        var (cluster, primary) = await StartAsync("'strict', 2, '2 min'");
+        var standby = cluster.Servers[2];
+        var creation = standby.ExecuteAsync(
+            "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')");
+        await Poll.UntilAsync("a slot", async () => await primary.ScalarAsync<bool>(
+            "SELECT pg_log_standby_snapshot() IS NOT NULL") && creation.IsCompleted);
+        await creation;
+        await Poll.UntilAsync("commits wait for both", () => primary.ScalarAsync<bool>(
+            "SELECT current_setting('synchronous_standby_names') LIKE 'ANY 2%'"));
+        async Task InsertForOneAsync(int number)
+        {
+            await InsertUnconfirmedAsync(primary, number);
+            await Poll.UntilAsync("one standby has it", () => standby.ScalarAsync<bool>(
+                "SELECT $1 IN (SELECT number FROM load)", number));
+        }
+
+        await using (await FreezeSendersAsync(primary, "3"))
+        {
+            await InsertForOneAsync(1);
+            await IsHeldAsync(standby, Changes);
+        }
+
+        Assert.Equal("1", await standby.ScalarAsync<string>(Changes));
+        await using var frozen = await FreezeSendersAsync(primary, "3");
+        await InsertForOneAsync(2);
+        var stream = Command.TryRunPostgresAsync(
+            TestRun.BinDirectory, "pg_recvlogical", "-S", "cdc", "--start", "-n", "-f", "-",
+            "-d", $"{Standby.ConnectionTo(standby)} dbname=postgres");
+        await Poll.UntilAsync(
+            "the consumer waits", () => standby.ScalarAsync<bool>($"SELECT EXISTS ({Held})"));
+        await standby.StopAsync();
+        Assert.DoesNotContain("INSERT", (await stream).Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Prepared_transactions_are_decoded_across_a_failover()
+    {
+        const string Steps = "SELECT string_agg(substring(data FROM '^[A-Z ]+''.'''), ', ') "
+            + "FROM pg_logical_slot_get_changes('cdc', NULL, NULL)";
+        var (cluster, primary) = await StartAsync("'sync'", s =>
+            (s.Settings["wal_level"], s.Settings["max_prepared_transactions"]) = ("logical", "2"));
+        await Consumers.CreateSlotAsync(primary, "cdc", isTwoPhase: true);
+        Task PrepareAsync(string name) => primary.ExecuteAsync(
+            $"BEGIN; INSERT INTO load VALUES (0, 1); PREPARE TRANSACTION '{name}'");
+        await PrepareAsync("a");
+        Assert.Equal("PREPARE TRANSACTION 'a'", await primary.ScalarAsync<string>(Steps));
+        await PrepareAsync("b");
+
+        await primary.KillAsync();
+        var next = await cluster.PrimaryAsync(Rejoin);
+        await next.ExecuteAsync("COMMIT PREPARED 'a'");
+        await next.ExecuteAsync("ROLLBACK PREPARED 'b'");
+
+        Assert.EndsWith(
+            "PREPARE TRANSACTION 'b', COMMIT PREPARED 'a', ROLLBACK PREPARED 'b'",
+            await next.ScalarAsync<string>(Steps), StringComparison.Ordinal);
     }
 
     // Decoding from the slot's position alone would wait for the open transaction, and skip it.
@@ -283,6 +345,9 @@ public sealed class SlotTests : ServerTest
     private static Task<string> FindingsAsync(TestServer server) => server.ScalarAsync<string>(
         "SELECT coalesce(string_agg(finding, '; '), '') FROM pgraft.settings_check "
         + "WHERE name = 'replication slots'");
+
+    private static async Task IsHeldAsync(TestServer server, string sql) => Assert.Equal(
+        "57014", (await server.ErrorOfAsync($"SET statement_timeout = 500; {sql}")).SqlState);
 
     private static Task<int[]> AreHeldAsync(TestServer primary) => Poll.UntilAsync(
         "both consumers wait", () => primary.ScalarAsync<int[]>($"SELECT ARRAY({Held})"),

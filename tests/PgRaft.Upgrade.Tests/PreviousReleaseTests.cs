@@ -30,6 +30,9 @@ public sealed class PreviousReleaseTests : ServerTest
         Assert.Equal(Releases.PreviousVersion, await VersionAsync(first));
 
         await UpgradeAsync(cluster, load, third);
+        var refusal = await Assert.ThrowsAsync<Npgsql.PostgresException>(
+            () => third.ExecuteAsync("SET pgraft.read_consistency = current; TABLE probe"));
+        Assert.Equal("The primary does not run pgraft 1.2 or later.", refusal.Detail);
         await FailOverAsync(cluster, load, primary: third, leader: first);
         await UpgradeAsync(cluster, load, second);
         await FailOverAsync(cluster, load, primary: first, leader: second);
