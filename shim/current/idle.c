@@ -15,6 +15,8 @@
  */
 #include "current/current.h"
 
+#include <sys/socket.h>
+
 #include "libpq/libpq.h"
 #include "pgstat.h"
 #include "storage/sinval.h"
@@ -22,8 +24,8 @@
 /* So long a session relies on the worker to wake it, if its last wait was no longer. */
 #define BUSY_LIMIT_NS INT64CONST(10000000)
 
-/* Read since the wait began. */
-static uint64 tls_records = 0;
+/* Its type, the version, and two bytes of length. */
+#define TLS_HEADER_BYTES 5
 
 /* If so, the functions below may wait although a message has come. */
 bool
@@ -36,22 +38,28 @@ pgraft_has_hidden_input(void)
 #endif
 }
 
-#ifdef USE_OPENSSL
-static void
-at_tls_message(int is_sent, int version, int type, const void *bytes, size_t size, SSL *ssl, void *arg)
+/* How many bytes TLS has taken from the socket; 0 without it. */
+static uint64
+tls_position(void)
 {
-	tls_records += !is_sent && type == SSL3_RT_HEADER;
-}
-#endif
-
-static void
-count_tls_records(void)
-{
-	tls_records = 0;
 #ifdef USE_OPENSSL
 	if (MyProcPort->ssl_in_use)
-		SSL_set_msg_callback(MyProcPort->ssl, at_tls_message);
+		return BIO_number_read(SSL_get_rbio(MyProcPort->ssl));
 #endif
+	return 0;
+}
+
+/* That position after one more record; none that can be reached if its header is not whole. */
+static uint64
+end_of_next_record(void)
+{
+	uint8		header[TLS_HEADER_BYTES];
+
+	if (!MyProcPort->ssl_in_use)
+		return 0;
+	if (recv(MyProcPort->sock, header, sizeof(header), MSG_PEEK | MSG_DONTWAIT) != sizeof(header))
+		return PG_UINT64_MAX;
+	return tls_position() + sizeof(header) + (header[3] << 8 | header[4]);
 }
 
 static bool
@@ -75,12 +83,9 @@ attend_while_idle(void)
 		ProcessCatchupInterrupt();
 }
 
-/* PostgreSQL notices a dead postmaster in its read.  A cancel before that was for an earlier request. */
-static int
-peek_type(bool has_input)
+static void
+await_input(bool has_input)
 {
-	int			type;
-
 	HOLD_CANCEL_INTERRUPTS();
 	attend_while_idle();
 	while (!has_input && !has_buffered_input())
@@ -94,6 +99,16 @@ peek_type(bool has_input)
 		ResetLatch(MyLatch);
 		attend_while_idle();
 	}
+	RESUME_CANCEL_INTERRUPTS();
+}
+
+/* PostgreSQL notices a dead postmaster in its read.  A cancel before that was for an earlier request. */
+static int
+peek_type(void)
+{
+	int			type;
+
+	HOLD_CANCEL_INTERRUPTS();
 	pq_startmsgread();
 	type = pq_peekbyte();
 	pq_endmsgread();
@@ -108,7 +123,8 @@ peek_type(bool has_input)
 int
 pgraft_await_message(void)
 {
-	return peek_type(false);
+	await_input(false);
+	return peek_type();
 }
 
 /*
@@ -120,11 +136,13 @@ pgraft_await_request(uint64 *question)
 	static bool is_busy = false;
 	int64		busy_until_ns = pgraft_now_ns() + BUSY_LIMIT_NS;
 	bool		is_watched = !has_buffered_input() && pgraft_watch_client();
+	uint64		record_end;
 	int			type;
 
-	count_tls_records();
-	type = peek_type(is_watched && is_busy && pgraft_await_collection(busy_until_ns));
+	await_input(is_watched && is_busy && pgraft_await_collection(busy_until_ns));
 	is_busy = pgraft_now_ns() < busy_until_ns;
-	*question = is_watched && tls_records <= 1 ? pgraft_question_for_input() : PGRAFT_NEW_QUESTION;
+	record_end = end_of_next_record();
+	type = peek_type();
+	*question = is_watched && tls_position() == record_end ? pgraft_question_for_input() : PGRAFT_NEW_QUESTION;
 	return type;
 }

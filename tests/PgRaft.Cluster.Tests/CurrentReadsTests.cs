@@ -125,7 +125,7 @@ public sealed class CurrentReadsTests : ServerTest
             answer = reader.AskAsync([.. Wire.Extended(Read), .. Wire.Sync]);
         }
 
-        await UntilWaitingAsync(standby, 1);
+        await await Task.WhenAny(answer, UntilWaitingAsync(standby, 1));
         await standby.ExecuteAsync(Resume);
         Assert.Equal("new", await answer);
     }
