@@ -13,9 +13,10 @@
  *   its timeline has ended.  That is from its start, and from the end of an epoch, until a
  *   primary admits it or its member names one.
  *
- * It also refuses a timeline that begins before the end of what the data contains, even
- * the cluster's, and even if data_dir is empty.  PostgreSQL would not start, or would put
- * it over pages that have diverged.  So that server stays as it is until it is rewound.
+ * It also refuses a history that does not lead through all that the data contains, even the
+ * cluster's, and even if data_dir is empty: one that forks too early, or has another timeline
+ * with the data's number.  PostgreSQL would not start, or would put it over pages that have
+ * diverged.  So that server stays as it is until it is rewound.
  *
  * Data that is not consistent yet needs the archive, and keeps it.  A server that is
  * promoted sees all history files, so that it takes a number that is not in use.
@@ -48,10 +49,18 @@ const char *const pgraft_restore_script =
 	"if [ -e " PGRAFT_RECOVERED_FILE " ]; then restore; exit; fi\n"
 	"[ ! -e standby.signal ] || trap 'case $? in 126|127) exit 1; esac' EXIT\n"
 	"is_promoted() { [ -e \"$d/" PGRAFT_PROMOTED_FILE "\" ] && [ ! -e promote ]; }\n"
-	"fits_data() {\n"
+	"forks() { echo $(grep -v '^#' $1 | cut -f1,2); }\n"
+	"leads_through_data() {\n"
+	"  own=pg_wal/$(printf %08X $PGRAFT_DATA_TIMELINE).history\n"
+	"  [ ! -e $own ] || [ \"$(sed \"/^$PGRAFT_DATA_TIMELINE[[:space:]]/,\\$d\" $2 | forks -)\" = \"$(forks $own)\" ] || return\n"
+	"  [ pg_wal/$1 != $own ] || return 0\n"
 	"  fork=$(grep \"^$PGRAFT_DATA_TIMELINE[[:space:]]\" $2 | cut -f2)\n"
-	"  [ -z \"$fork\" ] || [ $(((0x${fork%/*} << 32) + 0x${fork#*/})) -ge $PGRAFT_DATA_END ] || is_promoted ||\n"
-	"    ! echo \"pgraft: $1 is not restored: this server has gone on after that timeline began\" >&2\n"
+	"  [ -n \"$fork\" ] && [ $(((0x${fork%/*} << 32) + 0x${fork#*/})) -ge $PGRAFT_DATA_END ]\n"
+	"}\n"
+	"fits_data() {\n"
+	"  [ $PGRAFT_DATA_END = 0 ] || [ $((0x${1%.history})) -lt $PGRAFT_DATA_TIMELINE ] || is_promoted ||\n"
+	"    leads_through_data $1 $2 ||\n"
+	"    ! echo \"pgraft: $1 is not restored: this server has WAL that is not in that timeline's history\" >&2\n"
 	"}\n"
 	"if [ ! -e \"$d/" TIMELINES "\" ]; then restore && { [ $1 = ${1%.history} ] || fits_data $1 $2; }; exit; fi\n"
 	"before= expected=\n"
@@ -61,10 +70,11 @@ const char *const pgraft_restore_script =
 	"    expected=\"$expected${before:+ $before $start}\" before=$timeline\n"
 	"    if [ $timeline = $wanted ]; then\n"
 	"      restore </dev/null || exit\n"
-	"      [ \" $(echo $(grep -v '^#' $2 | cut -f1,2))\" = \"$expected\" ] && fits_data $1 $2; exit\n"
+	"      [ \" $(forks $2)\" = \"$expected\" ] && fits_data $1 $2; exit\n"
 	"    fi\n"
 	"  done <\"$d/" TIMELINES "\"\n"
 	"  [ $wanted -le $PGRAFT_DATA_TIMELINE ] || is_promoted || exit 1\n"
+	"  restore && fits_data $1 $2; exit\n"
 	"else\n"
 	"  [ ! -e \"$d/" CLOSED "\" ] || exit 1\n"
 	"  wanted=$((0x${1%????????????????})) segment=${1#????????}\n"

@@ -69,18 +69,47 @@ public sealed class RivalTimelineTests : ServerTest
     {
         var cluster = await StartAsync();
         var standby = cluster.Servers[3];
-        var unreadable = Directory.CreateDirectory(
-            Path.Combine(cluster.Servers[1].DataDirectory, "unreadable"), UnixFileMode.None);
 
-        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await PromoteWithoutRewindAsync(cluster, standby);
 
-        await standby.WaitForLogAsync("is starting with its present data");
-        unreadable.Delete();
         await Poll.UntilAsync(
             "no file waits for the archiver",
             () => Directory.GetFiles(
                 Path.Combine(standby.DataDirectory, "pg_wal", "archive_status"), "*.ready") is []);
         Assert.Empty(Directory.GetFiles(_archive.Location, "00000002*"));
+    }
+
+    // Chaos in sync with replicas, seed 3302. With the cluster's second timeline, or the third that
+    // follows it, PostgreSQL would refuse to start.
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task It_keeps_its_own_history_when_the_cluster_has_taken_its_number(
+        bool knowsTimelines)
+    {
+        var cluster = await StartAsync();
+        var (first, second, stray) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
+        await PromoteWithoutRewindAsync(cluster, stray);
+        await stray.KillAsync();
+        await ArchiveSegmentAsync(first);
+        await ArchiveSegmentAsync(first);
+        await second.ExecuteAsync("SELECT pgraft_switchover(2)");
+        await cluster.FollowedAsync(second, Patience);
+        await first.ExecuteAsync("SELECT pgraft_switchover(1)");
+        await _archive.WaitForAsync([Second, "00000003.history"]);
+        _archive.Configure(stray);
+        if (!knowsTimelines)
+        {
+            File.Delete(Path.Combine(stray.DirectoryBeside, "timelines"));
+        }
+
+        await stray.TryLaunchAsync();
+
+        await Poll.UntilAsync(
+            "it follows",
+            () => stray.ScalarAsync<bool>(
+                "SELECT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE received_tli = 3)"),
+            Patience);
     }
 
     // PostgreSQL would aim at that timeline, and refuse to start.
@@ -119,6 +148,15 @@ public sealed class RivalTimelineTests : ServerTest
         await cluster.FollowedAsync(first, Patience);
         Assert.DoesNotContain("(clone)", absent.Log(), StringComparison.Ordinal);
         Assert.Empty(Directory.GetFiles(_archive.Location, "*.partial"));
+    }
+
+    private static async Task PromoteWithoutRewindAsync(ManagedCluster cluster, TestServer standby)
+    {
+        var unreadable = Directory.CreateDirectory(
+            Path.Combine(cluster.Servers[1].DataDirectory, "unreadable"), UnixFileMode.None);
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await standby.WaitForLogAsync("is starting with its present data");
+        unreadable.Delete();
     }
 
     private async Task<string> ArchiveSegmentAsync(TestServer primary)
