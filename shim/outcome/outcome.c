@@ -21,6 +21,7 @@
 #include "access/transam.h"
 #include "access/xact.h"
 #include "replication/walreceiver.h"
+#include "storage/fd.h"
 #include "storage/lwlock.h"
 #include "storage/procarray.h"
 #include "utils/builtins.h"
@@ -28,6 +29,9 @@
 /* So long a call waits for the primary and the standbys, and so long for replay. */
 #define WAIT_LIMIT_MS 1000
 #define REPLAY_LIMIT_MS 200
+
+/* In data_dir; the core writes it (ResumptionsFile.cs). */
+#define RESUMPTIONS "resumptions"
 
 #define LOOK_AT_DATA "Look for the transaction's changes in the data."
 
@@ -79,6 +83,30 @@ is_on_timelines(const PgraftToken *token, List *history)
 	return false;
 }
 
+/* Whether a restarted primary has continued from before the token's record, since it was taken. */
+static bool
+is_resumed_before(const PgraftToken *token)
+{
+	char	   *path = pgraft_in_data_dir(RESUMPTIONS);
+	FILE	   *file = AllocateFile(path, "r");
+	bool		is_found = false;
+	unsigned long long epoch;
+	uint32		high;
+	uint32		low;
+
+	if (file == NULL && errno == ENOENT)
+		return false;
+	if (file == NULL)
+		ereport(ERROR, (errcode_for_file_access(), errmsg("pgraft: could not open file \"%s\": %m", path)));
+	while (!is_found && fscanf(file, "%llu %X/%X", &epoch, &high, &low) == 3)
+		is_found = epoch > token->epoch && ((uint64) high << 32 | low) < token->lsn;
+
+	/* What cannot be read may be one. */
+	is_found |= !feof(file);
+	FreeFile(file);
+	return is_found;
+}
+
 /*
  * A primary that was put back from a snapshot writes the same positions of its timeline again.
  * Then the commit may be another transaction's, or this server's file one that was left over.
@@ -89,12 +117,12 @@ refuse_if_overwritten(const PgraftToken *token, List *history)
 	XLogRecPtr	last_of_segment = (token->lsn - 1) | (wal_segment_size - 1);
 	uint64		mark;
 
-	if (pgraft_read_token_mark(token->lsn, tliOfPointInHistory(last_of_segment, history), &mark) &&
-		mark != token->mark)
+	if (pgraft_read_token_mark(token->lsn, tliOfPointInHistory(last_of_segment, history), &mark) ?
+		mark != token->mark : is_resumed_before(token))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("pgraft: the WAL of this commit token's transaction has been replaced"),
-				 errdetail("A primary has continued from older data, and may have given out its id again."),
+				 errmsg("pgraft: the WAL of this commit token's transaction may have been replaced"),
+				 errdetail("A primary that continues from older data gives out transaction ids again."),
 				 errhint(LOOK_AT_DATA)));
 }
 

@@ -100,11 +100,62 @@ public sealed class CommitOutcomeTests : ServerTest
         }
     }
 
+    // The snapshot has all that the standbys have, so the primary goes on, on its timeline.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_commit_that_a_snapshot_has_undone_is_not_called_committed_without_its_wal()
+    {
+        var cluster = await LostCommits.StartAsync();
+        Keep(cluster.Servers);
+        var primary = cluster.Servers[1];
+        string snapshot = Path.Combine(await TestRun.NewDirectoryAsync("snapshot"), "data");
+        await primary.ExecuteAsync("SELECT pgraft_maintenance('5 min')");
+        await using var session = await primary.OpenAsync();
+        string kept = await TokenAsync(session, "BEGIN", "COMMIT");
+        var held = await LostCommits.HoldSendersAsync(primary, 2, 3);
+        await Poll.UntilAsync("a snapshot", async () => (await Command.TryRunAsync(
+            "cp", "-aT", primary.DataDirectory, snapshot)).Status == 0);
+        string lost = await TokenAsync(session, "SET synchronous_commit = local; BEGIN", "COMMIT");
+
+        await primary.KillAsync();
+        held.Abandon();
+        await Command.RunAsync("rm", "-r", primary.DataDirectory, $"{snapshot}/postmaster.pid");
+        await Command.RunAsync("mv", snapshot, primary.DataDirectory);
+        File.Delete(Path.Combine(primary.DirectoryBeside, "wal_mark"));
+        await primary.StartAsync();
+        Assert.Same(primary, await cluster.SettledAsync(LostCommits.Patience));
+        await RemoveWalAsync(cluster, primary);
+
+        // The transaction that has got its id may have failed; this one has not.
+        lost = With(lost, Xid, (ulong)await primary.ScalarAsync<long>(
+            "INSERT INTO probe VALUES (1) RETURNING txid_current()"));
+        await AssertOutcomesAsync(cluster, (kept, Committed));
+        foreach (var server in cluster.Servers.Servers)
+        {
+            await using var asker = await Wire.OpenAsync(server, "");
+            Assert.Matches("^55000", await Poll.UntilAsync(
+                "an answer", () => asker.AskAsync($"SELECT pgraft_commit_outcome('{lost}')"),
+                answer => answer != "unknown"));
+        }
+    }
+
     /// <summary>The first answer other than "unknown".</summary>
     internal static Task<string> FinalAsync(NpgsqlConnection session, string token) =>
         Poll.UntilAsync(
             "the outcome is known", () => session.ScalarAsync<string>(Ask, token),
             outcome => outcome != "unknown", LostCommits.Patience);
+
+    // As later checkpoints would.
+    private static async Task RemoveWalAsync(ManagedCluster cluster, TestServer primary)
+    {
+        string last = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
+        await primary.ExecuteAsync(
+            "SET synchronous_commit = remote_apply; CHECKPOINT; INSERT INTO probe VALUES (1)");
+        foreach (var server in cluster.Servers.Servers)
+        {
+            await Command.RunAsync("rm", Path.Combine(server.DataDirectory, "pg_wal", last));
+        }
+    }
 
     private static async Task<string> TokenAsync(
         NpgsqlConnection session, string before, string after)

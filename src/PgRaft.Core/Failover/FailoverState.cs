@@ -35,8 +35,8 @@ public enum SyncMode
     Strict,
 }
 
-/// <summary>A restarted primary was appointed again on its timeline, before every standby was
-/// compared with it. If it had lost WAL, one of them can have other WAL from there on.</summary>
+/// <summary>A restarted primary was appointed again on its timeline. If it had lost WAL, other
+/// servers can have other WAL from there on, and clients commit tokens of it.</summary>
 /// <param name="Epoch">In which it was appointed.</param>
 /// <param name="Lsn">Where its WAL ended at its start.</param>
 public readonly record struct Resumption(long Epoch, ulong Lsn);

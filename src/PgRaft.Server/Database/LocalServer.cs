@@ -71,6 +71,7 @@ internal sealed class LocalServer(
                 or MemberOrder.Promote)
             {
                 await DedicatedThread.SwitchTo();
+                ResumptionsFile.Write(dataDirectory, state, _record);
             }
 
             await (order switch

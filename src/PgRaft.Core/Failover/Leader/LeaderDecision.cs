@@ -129,17 +129,13 @@ public static class LeaderDecision
             && Covers(state, seen, heard);
     }
 
-    /// <summary>From where the WAL of the server that has just been appointed may differ from a
-    /// standby's on the same timeline; else null. No read replica is asked how much it has.
-    /// </summary>
+    /// <summary>From where the WAL of the server that has just been appointed may differ from what
+    /// was written on the same timeline before; else null. Even if no member has more, a read
+    /// replica may, or a client a commit token of it.</summary>
     public static ulong? ResumesAt(FailoverState appointed, LeaderObservations seen) =>
         seen.Members.FirstOrDefault(
             m => m.NodeId == appointed.Primary && (m.IsRestarted || m.HasForeignWal))
-            ?.Report?.AgreedLsn is { } lsn
-        && (appointed.Replicas.Count > 0 || seen.Members.Any(
-            m => m.Report?.Epoch != appointed.Epoch || m.Report?.AgreedLsn > lsn))
-            ? lsn
-            : null;
+            ?.Report?.AgreedLsn;
 
     private static LeaderAction End(string reason) => new(LeaderStep.EndEpoch, Reason: reason);
 
