@@ -153,7 +153,7 @@ internal sealed record ChaosOptions
             "--seconds" => this with { Seconds = Number(name, value, 1, 86_400) },
             "--seed" => this with { Seed = Number(name, value, 0, int.MaxValue) },
             "--nodes" => this with { Nodes = Number(name, value, 3, 9) },
-            "--replicas" => this with { Replicas = Number(name, value, 1, 6) },
+            "--replicas" => this with { Replicas = Number(name, value, 1, 3) },
             "--faults" => this with { Faults = value.Split(',') },
             "--database" => this with { Database = Mode(value) },
             "--pauses" => this with { Pauses = Number(name, value, 1, 1000) },

@@ -95,7 +95,6 @@ internal sealed class DatabaseRun(
         {
             int id = server.NodeId;
             server.Settings["pgraft.zone"] = id > options.Nodes && id % 2 == 0 ? "z2" : $"z{id}";
-            server.Settings["max_wal_senders"] = server.Settings["max_replication_slots"] = "24";
         }
 
         witness?.ShareSecretWith(server);
