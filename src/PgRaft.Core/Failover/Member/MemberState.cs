@@ -58,6 +58,7 @@ public sealed class MemberState
     private bool _hasOrderedRestart;
     private string? _failure;
     private (long AtMs, long Epoch, long ReportedEpoch, bool MayCommit, bool IsHeld) _asked;
+    private bool _hasAnswer;
     private long _toldEpoch;
     private MemberToken[]? _tokens;
 
@@ -145,7 +146,7 @@ public sealed class MemberState
     {
         // A standby joins a new primary only once the leader has told of it.
         PauseMs = answer.PrimaryTimeline == Answer.PrimaryTimeline ? PauseMs : 0;
-        (Answer, _toldEpoch) = (answer, _asked.ReportedEpoch);
+        (Answer, _hasAnswer, _toldEpoch) = (answer, true, _asked.ReportedEpoch);
         MemberOrder[] orders = _asked.MayCommit && answer.PermitEpoch != 0
             && answer.PermitEpoch == _asked.Epoch && answer.PermitEpoch == state?.Epoch
             ?
@@ -192,6 +193,13 @@ public sealed class MemberState
         if (IsOnlyEnding(state, server))
         {
             return new Move(MemberPhase.AwaitingRestart);
+        }
+
+        // By a state that is older than its data, it would seem to have diverged.
+        if (record is null && server.Role == ServerRole.Standby
+            && (!_hasAnswer || state.Revision < Answer.Revision))
+        {
+            return new Move(MemberPhase.Starting, Reason: "it catches up with the cluster's log");
         }
 
         // A member that joins what it follows already: its timelines are those of the cluster.

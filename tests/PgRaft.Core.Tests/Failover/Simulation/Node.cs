@@ -123,6 +123,9 @@ internal sealed class Node
 
     public void StopWorker() => (Member, Leader, _isPausing) = (null, null, false);
 
+    /// <summary>As with a member that was removed, and is added with an empty data_dir.</summary>
+    public void ForgetRecord() => (Record, PromisedEpoch) = (null, 0);
+
     public void Save(MemberRecord record)
     {
         Invariants.OnRecord(this, record);

@@ -236,6 +236,33 @@ public sealed class RestartScenarios
         Assert.All(cluster.Nodes, n => Assert.NotEqual(JoinKind.Clone, n.Server.Replaced));
     }
 
+    // Its member replays the log, and sees the state from before that restart first.
+    [Fact]
+    public void A_new_standby_is_not_copied_for_a_restart_before_its_time()
+    {
+        var cluster = new SimulatedCluster(seed: 13);
+        var earlier = cluster.State;
+        cluster.Pause(60_000);
+        cluster[1].Kill();
+        cluster[1].Start();
+        cluster.Settle();
+        Assert.Single(cluster.State!.Resumptions);
+        cluster.Run(1000);
+
+        var joiner = cluster[3];
+        joiner.StopWorker();
+        joiner.ForgetRecord();
+        joiner.Side = 1;
+        joiner.StartWorker();
+        joiner.State = earlier;
+        cluster.Run(1000);
+        joiner.Side = 0;
+        cluster.Run(10_000);
+        cluster.Settle();
+
+        Assert.NotEqual(JoinKind.Clone, joiner.Server.Replaced);
+    }
+
     [Fact]
     public void It_waits_for_a_standby_that_is_slow_to_report()
     {
