@@ -14,7 +14,6 @@
  */
 #include "consumers/consumers.h"
 
-#include "access/xact.h"
 #include "access/xlog_internal.h"
 #include "libpq/auth.h"
 #include "replication/decode.h"
@@ -22,9 +21,9 @@
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
 #include "slots/slots.h"
-#include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "utils/inval.h"
+#include "utils/memutils.h"
 #include "utils/syscache.h"
 
 static ClientAuthentication_hook_type previous_authentication_hook = NULL;
@@ -80,23 +79,14 @@ intercept_decoding(void)
 
 /*
  * An SQL function empties the caches when it has its slot and has chosen where to stop, before
- * it decodes.  It does so again after an error, which may be the cancel of this wait.
+ * it decodes.  It does so again after an error, which must not wait.
  */
 static void
 at_invalidation(Datum arg, int cache, uint32 hash)
 {
-	static uint64 waiting_in = 0;
-	uint64		subtransaction;
-
-	if (hash != 0 || !holds_logical_slot() || is_streaming || !IsTransactionState() ||
-		MyReplicationSlot->data.confirmed_flush == InvalidXLogRecPtr || RecoveryInProgress() || !pgraft_is_managed())
-		return;
-	subtransaction = (uint64) MyProc->lxid << 32 | GetCurrentSubTransactionId();
-	if (subtransaction == waiting_in)
-		return;
-	waiting_in = subtransaction;
-	hold_back(pgraft_flush_whole_records());
-	waiting_in = 0;
+	if (hash == 0 && holds_logical_slot() && !is_streaming && CurrentMemoryContext != ErrorContext &&
+		MyReplicationSlot->data.confirmed_flush != InvalidXLogRecPtr && pgraft_is_managed() && !RecoveryInProgress())
+		hold_back(pgraft_flush_whole_records());
 }
 
 static void
