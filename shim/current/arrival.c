@@ -93,6 +93,8 @@ is_of_catalog(const char *fields, size_t length)
 static void
 add_field(StringInfo fields, char code, const char *text)
 {
+	if (text == NULL)
+		return;
 	pq_sendbyte(fields, code);
 	pq_send_ascii_string(fields, text);
 }
@@ -104,20 +106,18 @@ add_field(StringInfo fields, char code, const char *text)
 static int
 put_error(const char *fields, size_t length)
 {
-	const char *message;
-	const char *detail;
-	const char *hint;
+	const PgraftRefusal *refusal = pgraft_find_refusal();
 	StringInfoData own;
 
-	if (!pgraft_describe_failure(&message, &detail, &hint) || !is_of_catalog(fields, length))
+	if (refusal == NULL || !is_of_catalog(fields, length))
 		return next_methods->putmessage(PGRAFT_ERROR_RESPONSE, fields, length);
 	initStringInfo(&own);
 	add_field(&own, PG_DIAG_SEVERITY, "ERROR");
 	add_field(&own, PG_DIAG_SEVERITY_NONLOCALIZED, "ERROR");
-	add_field(&own, PG_DIAG_SQLSTATE, unpack_sql_state(ERRCODE_T_R_SERIALIZATION_FAILURE));
-	add_field(&own, PG_DIAG_MESSAGE_PRIMARY, message);
-	add_field(&own, PG_DIAG_MESSAGE_DETAIL, detail);
-	add_field(&own, PG_DIAG_MESSAGE_HINT, hint);
+	add_field(&own, PG_DIAG_SQLSTATE, unpack_sql_state(refusal->sqlstate));
+	add_field(&own, PG_DIAG_MESSAGE_PRIMARY, refusal->message);
+	add_field(&own, PG_DIAG_MESSAGE_DETAIL, refusal->detail);
+	add_field(&own, PG_DIAG_MESSAGE_HINT, refusal->hint);
 	pq_sendbyte(&own, '\0');
 	return next_methods->putmessage(PGRAFT_ERROR_RESPONSE, own.data, own.len);
 }

@@ -29,9 +29,6 @@
 #include "utils/snapmgr.h"
 
 #define SETTING "pgraft.read_consistency"
-#define NOT_CURRENT "pgraft: this standby could not catch up with the primary in time"
-#define HOW_TO_GO_ON \
-	"Try the transaction again, or on another server. \"pgraft.request_timeout\" limits the wait."
 
 enum
 {
@@ -89,38 +86,52 @@ pgraft_catch_up(uint64 question)
 		AcceptInvalidationMessages();
 }
 
-/* Whether this transaction may not read because the server is behind, and in what words. */
-bool
-pgraft_describe_failure(const char **message, const char **detail, const char **hint)
+/* Why this transaction may not read on a standby; NULL = it may. */
+const PgraftRefusal *
+pgraft_find_refusal(void)
 {
-	*message = NOT_CURRENT;
-	*detail = result == PGRAFT_WAIT_FAILED ? wait.reason : "The wait was cancelled.";
-	*hint = HOW_TO_GO_ON;
-	return consistency == CONSISTENCY_CURRENT && has_tried &&
-		(result == PGRAFT_WAIT_FAILED || result == PGRAFT_WAIT_CANCELLED);
+	static const PgraftRefusal too_late = {
+		ERRCODE_ACTIVE_SQL_TRANSACTION,
+		"pgraft: this transaction has taken a snapshot before it could be made current", NULL,
+		"Set \"" SETTING "\" before the transaction, or directly after BEGIN."
+	};
+	static const PgraftRefusal unseen = {
+		ERRCODE_ACTIVE_SQL_TRANSACTION,
+		"pgraft: with GSSAPI encryption a transaction can only be made current at its BEGIN", NULL,
+		"Use BEGIN, or connect with TLS and gssencmode=disable."
+	};
+	static const PgraftRefusal cancelled = {
+		ERRCODE_QUERY_CANCELED, "pgraft: the wait for this standby to catch up was cancelled", NULL, NULL
+	};
+	static const PgraftRefusal behind = {
+		ERRCODE_T_R_SERIALIZATION_FAILURE,
+		"pgraft: this standby could not catch up with the primary in time", wait.reason,
+		"Try the transaction again, or on another server. \"pgraft.request_timeout\" limits the wait."
+	};
+
+	if (consistency == CONSISTENCY_OFF)
+		return NULL;
+	if (has_tried)
+		return result == PGRAFT_WAIT_FAILED ? &behind : result == PGRAFT_WAIT_CANCELLED ? &cancelled : NULL;
+	if (!TransactionStartedDuringRecovery())
+		return NULL;
+	return pgraft_has_hidden_input() ? &unseen : &too_late;
 }
 
 /* Returns when a statement may show what its snapshot sees. */
 static void
 require_current(void)
 {
+	const PgraftRefusal *refusal;
+
 	if (consistency == CONSISTENCY_OFF || (has_tried && result == PGRAFT_WAIT_DONE))
 		return;
-	if (has_tried ? result == PGRAFT_WAIT_PROMOTED : !TransactionStartedDuringRecovery())
-		pgraft_look_as_primary();
-	else if (!has_tried)
+	if ((refusal = pgraft_find_refusal()) != NULL)
 		ereport(ERROR,
-				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("pgraft: this transaction has taken a snapshot before it could be made current"),
-				 errhint("Set \"" SETTING "\" before the transaction, or directly after BEGIN.")));
-	else if (result == PGRAFT_WAIT_CANCELLED)
-		ereport(ERROR,
-				(errcode(ERRCODE_QUERY_CANCELED),
-				 errmsg("pgraft: the wait for this standby to catch up was cancelled")));
-	else
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg(NOT_CURRENT), errdetail("%s", wait.reason), errhint(HOW_TO_GO_ON)));
+				(errcode(refusal->sqlstate), errmsg("%s", refusal->message),
+				 refusal->detail != NULL ? errdetail("%s", refusal->detail) : 0,
+				 refusal->hint != NULL ? errhint("%s", refusal->hint) : 0));
+	pgraft_look_as_primary();
 }
 
 static void

@@ -105,11 +105,19 @@ extern int	pgraft_await_request(uint64 *question);
 
 /* ---- consistency.c: the setting, and what a transaction may do ---- */
 
+typedef struct PgraftRefusal
+{
+	int			sqlstate;
+	const char *message;
+	const char *detail;			/* this and the hint may be NULL */
+	const char *hint;
+} PgraftRefusal;
+
 extern void pgraft_define_consistency(void);
 extern bool pgraft_needs_catching_up(void);
 extern void pgraft_catch_up(uint64 question);
 extern void pgraft_forget_catching_up(void);
-extern bool pgraft_describe_failure(const char **message, const char **detail, const char **hint);
+extern const PgraftRefusal *pgraft_find_refusal(void);
 
 /* ---- arrival.c: the moment before a transaction ---- */
 

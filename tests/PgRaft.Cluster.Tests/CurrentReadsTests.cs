@@ -295,9 +295,13 @@ public sealed class CurrentReadsTests : ServerTest
 
     private async Task AssertRefusalsAsync(TestServer primary, TestServer standby)
     {
-        var late = await OpenAsync(standby, "", "BEGIN", "SELECT 1", Set);
-        Assert.Equal("25001", await late.AskAsync(Read));
-        await late.AskAsync("ROLLBACK");
+        foreach (string sql in (string[])[Read, "TABLE missing"])
+        {
+            var late = await OpenAsync(standby, "", "BEGIN", "SELECT 1", Set);
+            Assert.Equal("25001", await late.AskAsync(sql));
+            await late.AskAsync("ROLLBACK");
+        }
+
         var reader = await OpenAsync(standby, Current, "BEGIN ISOLATION LEVEL REPEATABLE READ");
         Assert.Equal("0A000", await reader.AskAsync("SET TRANSACTION SNAPSHOT '1-1-1'"));
         await reader.AskAsync("ROLLBACK");
