@@ -83,11 +83,16 @@ stage_release()
     once "stage-$1" nice "$PGRAFT_ROOT/build/stage-$1.sh"
 }
 
-# Gets what a tier needs besides its own project.  Those with real servers share one private PostgreSQL.
+# Tiers with real servers share one private PostgreSQL.
+needs_stage()
+{
+    [ "$set_of_tests,$1" != everyday,cli ] && is_among "$1" abi regress cli cluster chaos upgrade versions packages build
+}
+
+# Gets what a tier needs besides its own project.
 prepare_tier()
 {
-    [ "$set_of_tests,$1" != everyday,cli ] || return 0
-    is_among "$1" abi regress cli cluster chaos upgrade versions packages build || return 0
+    needs_stage "$1" || return 0
     PGRAFT_BINDIR=$(once stage nice "$PGRAFT_ROOT/build/stage.sh") || return
     export PGRAFT_BINDIR
     case $1 in
@@ -119,6 +124,22 @@ build_tests()
             >"$RESULTS/building.log" 2>&1 || { cat "$RESULTS/building.log" >&2 && return 1; }
     done
     say "== built: $SECONDS s"
+}
+
+# Projects are built mostly one after the other, which leaves a core for the shim.  A failure is told
+# by the stage, which builds what is missing.
+build_tests_and_shim()
+{
+    local tier status=0
+    for tier in "${tiers[@]}"; do
+        if needs_stage "$tier"; then
+            nice make -C "$PGRAFT_ROOT" shim PG_CONFIG="$PG_CONFIG" >/dev/null 2>&1 &
+            break
+        fi
+    done
+    build_tests || status=$?
+    wait
+    return "$status"
 }
 
 # tier: which of its tests are run, and how many at once, a word a line, for xunit.
@@ -326,7 +347,7 @@ main()
     choose_stage
     make_scratch
     trap finish EXIT
-    if ! build_tests; then
+    if ! build_tests_and_shim; then
         say "FAILED: the tests do not build"
         printf '0 passed, 1 failed, 0 skipped\n'
         return 1
