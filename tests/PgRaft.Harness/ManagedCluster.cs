@@ -91,8 +91,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
                     """,
                     end, Servers.Servers.Select(s => s.NodeId).ToArray());
             },
-            count => count == others,
-            deadline);
+            count => count == others, deadline);
     }
 
     /// <summary>The primary, once all others follow it. It may change meanwhile.</summary>

@@ -1,8 +1,12 @@
 # shellcheck shell=bash
 # What a current read costs on the standby of an idle managed database, beside a plain read of the
-# same row (pgbench -S). The two take turns, and medians are judged. To be sourced by run.sh.
+# same row (pgbench -S). The two take turns, and medians are judged. Then the same beside writers,
+# without a demand. To be sourced by run.sh.
 
-readonly CURRENT_LIMIT_US=300 CURRENT_READERS=16 CURRENT_SHARE=0.7 CURRENT_PAIRS=5
+readonly CURRENT_LIMIT_US=300 CURRENT_READERS=16 CURRENT_PERCENT=70 CURRENT_PAIRS=5
+
+# The rate of a busy machine differs by a tenth from one second to the next.
+readonly CURRENT_BUSY_PAIRS=15 CURRENT_WRITES=500
 
 # The servers are the nodes 11, the primary, and 12, beside those of servers.sh.
 start_current_server()
@@ -65,28 +69,58 @@ measure_current()
     count_transactions "$dir/$5" >>"$dir/$5.rate"
 }
 
+# file, clients, pairs: FILE_off and FILE_current as above, in an order that changes with each pair;
+# FILE.share has the current rate of each pair in percent of the plain one.
+measure_current_pairs()
+{
+    local pair turn
+    local -a ways=(off current)
+    for ((pair = 0; pair < $3; pair++)); do
+        for turn in $((pair % 2)) $((1 - pair % 2)); do
+            measure_current 12 "${ways[turn]}" "$2" -S "$1_${ways[turn]}"
+        done
+    done
+    paste "$dir/$1_current.rate" "$dir/$1_off.rate" | awk '{ print int(100 * $1 / $2) }' >"$dir/$1.share"
+}
+
+# file
+current_share()
+{
+    printf '%s %% of %s reads a second (pairs: %s to %s %%)' "$(percentile "$dir/$1.share" 50)" \
+        "$(percentile "$dir/$1_off.rate" 50)" "$(percentile "$dir/$1.share" 0)" "$(percentile "$dir/$1.share" 100)"
+}
+
+# Questions flush the primary's WAL now, and readers wait for replay.
+measure_beside_writers()
+{
+    local node writers
+    for node in 11 12; do
+        echo 'fsync = on' >>"$dir/node$node/postgresql.conf"
+        sql "$node" 'SELECT pg_reload_conf()' >/dev/null
+    done
+    "$bindir/pgbench" -n -U postgres -h "$dir" -p "${pg_port[11]}" -c 4 -R "$CURRENT_WRITES" -M prepared -T 3600 -N \
+        postgres >/dev/null 2>&1 &
+    writers=$!
+    measure_current_pairs written "$CURRENT_READERS" "$CURRENT_PAIRS"
+    kill "$writers" || die "the writers have ended early"
+}
+
 judge_current()
 {
-    local pair consistency trip plain current
+    local trip plain current
     start_current_servers
     printf ';\n' >"$dir/empty.sql"
     measure_current 11 off 1 "--file=$dir/empty.sql" trip
-    for ((pair = 0; pair < CURRENT_PAIRS; pair++)); do
-        for consistency in off current; do
-            measure_current 12 "$consistency" 1 -S "one_$consistency"
-        done
-        for consistency in off current; do
-            measure_current 12 "$consistency" "$CURRENT_READERS" -S "many_$consistency"
-        done
-    done
+    measure_current_pairs one 1 "$CURRENT_PAIRS"
+    measure_current_pairs many "$CURRENT_READERS" "$CURRENT_BUSY_PAIRS"
+    measure_beside_writers
     stop_current_servers
     trip=$(percentile "$dir/trip" 50)
     plain=$(percentile "$dir/one_off" 50)
     current=$(percentile "$dir/one_current" 50)
     judge "$current <= $plain + $trip + $CURRENT_LIMIT_US" \
         "a current read: $current us, a plain one $plain us; at most a round trip ($trip us) and $CURRENT_LIMIT_US us more"
-    plain=$(percentile "$dir/many_off.rate" 50)
-    current=$(percentile "$dir/many_current.rate" 50)
-    judge "$current >= $CURRENT_SHARE * $plain" \
-        "$CURRENT_READERS current readers: $current reads a second, $(calculate "$current / $plain") times the $plain of plain ones; at least $CURRENT_SHARE"
+    judge "$(percentile "$dir/many.share" 50) >= $CURRENT_PERCENT" \
+        "$CURRENT_READERS current readers: $(current_share many); at least $CURRENT_PERCENT %"
+    printf '        beside %d commits a second: %s\n' "$CURRENT_WRITES" "$(current_share written)"
 }
