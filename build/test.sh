@@ -133,7 +133,7 @@ build_tests_and_shim()
     local tier status=0
     for tier in "${tiers[@]}"; do
         if needs_stage "$tier"; then
-            nice make -C "$PGRAFT_ROOT" shim PG_CONFIG="$PG_CONFIG" >/dev/null 2>&1 &
+            make -C "$PGRAFT_ROOT" shim PG_CONFIG="$PG_CONFIG" >/dev/null 2>&1 &
             break
         fi
     done
@@ -258,6 +258,15 @@ run_background_lane()
     done
 }
 
+# In place of waiting for the stage: the other lane's tiers that need none.
+run_until_staged()
+{
+    local tier
+    for tier in "${tiers[@]}"; do
+        [ -f "$scratch/stage.status" ] || needs_stage "$tier" || run_background_tier "$tier"
+    done
+}
+
 run_lanes()
 {
     local tier
@@ -267,7 +276,9 @@ run_lanes()
     set +m
     [ "$set_of_tests" != long ] || wait
     for tier in "${tiers[@]}"; do
-        runs_in_background "$tier" || run_tier "$tier"
+        ! runs_in_background "$tier" || continue
+        ! needs_stage "$tier" || run_until_staged
+        run_tier "$tier"
     done
     for tier in $(printf '%s\n' "${tiers[@]}" | tac); do
         run_background_tier "$tier"
