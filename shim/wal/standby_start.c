@@ -80,10 +80,15 @@ remove_short_segments(TimeLineID reached)
 	}
 }
 
+/* The recovery before a rewind, which may then fail, leaves a checkpoint and no minimum recovery point. */
 static void
-stay_if_past_fork(XLogRecPtr replayed, TimeLineID replayed_on)
+stay_if_past_fork(const ControlFileData *control)
 {
-	if (replayed_on == 0 || !pgraft_is_past_fork(replayed, replayed_on, findNewestTimeLine(replayed_on)))
+	bool		has_point = control->minRecoveryPointTLI != 0 && !XLogRecPtrIsInvalid(control->minRecoveryPoint);
+	TimeLineID	replayed_on = has_point ? control->minRecoveryPointTLI : control->checkPointCopy.ThisTimeLineID;
+	XLogRecPtr	replayed = has_point ? control->minRecoveryPoint : control->checkPoint + 1;
+
+	if (!pgraft_is_past_fork(replayed, replayed_on, findNewestTimeLine(replayed_on)))
 		return;
 	SetConfigOption("recovery_target_timeline", "current", PGC_POSTMASTER, PGC_S_OVERRIDE);
 	ereport(LOG,
@@ -110,7 +115,7 @@ pgraft_prepare_standby_start(void)
 		pgraft_remove_last_stand_ins(reached);
 		remove_short_segments(reached);
 		if (pgraft_manage_replication && access("backup_label", F_OK) != 0)
-			stay_if_past_fork(control->minRecoveryPoint, control->minRecoveryPointTLI);
+			stay_if_past_fork(control);
 	}
 	pfree(control);
 }

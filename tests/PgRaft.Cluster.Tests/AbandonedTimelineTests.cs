@@ -34,4 +34,29 @@ public sealed class AbandonedTimelineTests : ServerTest
             () => standby.ScalarAsync<bool>("SELECT EXISTS (SELECT FROM probe WHERE i = 7)"));
         await cluster.FollowedAsync(primary);
     }
+
+    // Chaos in sync with replicas, seed 3301. A rewind that is given up leaves the data like this.
+    [Fact]
+    public async Task A_standby_starts_with_a_checkpoint_of_its_own_past_a_fork_that_it_knows()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var standby = cluster.Servers[3];
+        string signal = Path.Combine(standby.DataDirectory, "standby.signal");
+        string fork = await standby.ScalarAsync<string>("SELECT pg_last_wal_replay_lsn()::text");
+        await standby.StopAsync();
+        File.Move(signal, $"{signal}.aside");
+        var recovery = await Command.TryRunAsServerUserAsync(
+            "sh", "-c", "exec \"$0\" --single -D \"$1\" template1 </dev/null",
+            Path.Combine(standby.BinDirectory, "postgres"), standby.DataDirectory);
+        Assert.True(recovery.Status == 0, recovery.Output);
+        File.Move($"{signal}.aside", signal);
+        await File.WriteAllTextAsync(
+            Path.Combine(standby.DataDirectory, "pg_wal", "00000002.history"),
+            $"1\t{fork}\tno recovery target specified\n", TestContext.Current.CancellationToken);
+
+        await standby.TryLaunchAsync();
+
+        await standby.WaitForLogAsync(@"stays on timeline 1[\s\S]*consistent recovery state");
+    }
 }
