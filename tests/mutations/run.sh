@@ -181,7 +181,7 @@ passed=0
 failed=0
 
 copy_tree() {
-    cp -r "$top/src" "$top/build" "$top/global.json" "$top/.editorconfig" "$work/"
+    cp -r "$top"/{src,shim,build,Makefile,PgRaft.sln,global.json,.editorconfig,pgraft.control} "$work/"
     mkdir "$work/tests" "$work/guards"
     cp -r "$top/tests/Directory.Build.props" "$top"/tests/PgRaft.* "$top/tests/abi" "$work/tests/"
 }
@@ -238,20 +238,33 @@ put_back() {
     done
 }
 
-# Only the assemblies that differ are kept, or why there are none.
+# Guards of the shim are tested on real servers, whose user must reach them.
+stage_servers() {
+    chmod a+rx "$work"
+    PGRAFT_STAGE=$work/stage "$top/build/stage.sh" >"$work/bindir" 2>"$work/build.log" ||
+        { tail -5 "$work/build.log"; return 1; }
+}
+
+# file, directory: builds the library that has the file, into that directory.
+build_library_of() {
+    local project=${1#src/}
+    project=${project%%/*}
+    if [[ $project == shim ]]; then
+        PGRAFT_CPPFLAGS=-w make -C "$work" -j "$(nproc)" shim >"$work/build.log" 2>&1 &&
+            cp "$work"/artifacts/shim/*/pgraft.so "$2/"
+    else
+        build "src/$project" && cp "$(output_of "src/$project")/$project.dll" "$2/"
+    fi
+}
+
+# Only the libraries that differ are kept, or why there are none.
 build_without() {
-    local guard=$1 j project kept=$work/guards/$1
+    local guard=$1 j kept=$work/guards/$1
     mkdir "$kept"
     take_out "$guard" || echo 'the text is no longer there' >"$kept/broken"
     for j in "${!edit_guard[@]}"; do
         [[ ${edit_guard[j]} -eq $guard && ! -f $kept/broken ]] || continue
-        project=${edit_file[j]#src/}
-        project=${project%%/*}
-        if build "src/$project"; then
-            cp "$(output_of "src/$project")/$project.dll" "$kept/"
-        else
-            grep -m 1 'error' "$work/build.log" >"$kept/broken"
-        fi
+        build_library_of "${edit_file[j]}" "$kept" || grep -m 1 'error' "$work/build.log" >"$kept/broken"
     done
     put_back "$guard"
 }
@@ -312,13 +325,14 @@ passes_without() {
     local guard=$1 test=$2 project output kept outcome=0
     project=$(project_of "$test")
     output=$(output_of "tests/$project")
+    [[ ! -f $work/guards/$guard/pgraft.so ]] || output=$("$PGRAFT_BINDIR/pg_config" --pkglibdir)
     mkdir "$work/kept"
-    for kept in "$work/guards/$guard"/*.dll; do
+    for kept in "$work/guards/$guard"/*; do
         cp "$output/${kept##*/}" "$work/kept/"
         cp "$kept" "$output/"
     done
     run_tests "$project" "$(filter_of "$test")" "*.${test#*/}" || outcome=1
-    cp "$work/kept"/*.dll "$output/"
+    cp "$work/kept"/* "$output/"
     rm -r "$work/kept"
     return "$outcome"
 }
@@ -372,6 +386,7 @@ build_all() {
     local i
     copy_tree
     build_tests "${chosen_tests[@]}"
+    [[ ${chosen_tests[*]} != *PgRaft.Cluster.Tests/* ]] || stage_servers
     cp "$top/tests/mutations/mutations.txt" "$work/"
     for i in "${guards[@]}"; do
         build_without "$i"
@@ -380,6 +395,10 @@ build_all() {
 
 run_all() {
     local i
+    if [[ -f $work/bindir ]]; then
+        PGRAFT_BINDIR=$(<"$work/bindir")
+        export PGRAFT_BINDIR
+    fi
     all_in_place "${chosen_tests[@]}"
     for i in "${guards[@]}"; do
         try "$i"
