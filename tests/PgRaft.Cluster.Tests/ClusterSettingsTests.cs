@@ -70,11 +70,12 @@ public sealed class ClusterSettingsTests : ServerTest
 
         Assert.Matches("^stopped: node 2: .*statments", await cluster.RestartAsync(Patience));
         await AnswersAsync(cluster.Servers[1], States, "restart pending,drift,restart pending");
-        Assert.Equal(
-            ["2|shared_preload_libraries|pg_stat_statments,pgraft"],
-            await cluster.Servers[1].RowsAsync(
+        await Poll.UntilAsync(
+            "the problem, which is unknown for a moment after each reload",
+            () => cluster.Servers[1].RowsAsync(
                 "SELECT node_id, name, value FROM pgraft.config JOIN pgraft.config_status "
-                    + "ON pending_restart = name WHERE problem LIKE '%statments%'"));
+                    + "ON pending_restart = name WHERE problem LIKE '%statments%'"),
+            rows => rows is ["2|shared_preload_libraries|pg_stat_statments,pgraft"]);
         Assert.StartsWith("stopped", await cluster.RestartAsync(), StringComparison.Ordinal);
         await SetAsync(cluster.Servers[1], "restore_command", "pgbackrst %f");
         await Task.WhenAll(cluster.Servers.Servers.Select(s => s.KillAsync()));

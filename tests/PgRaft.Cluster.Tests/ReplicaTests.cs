@@ -154,6 +154,10 @@ public sealed class ReplicaTests : ServerTest
     // The replica keeps the connection that it has.
     private static async Task CutOffStandbysAsync(TestServer primary)
     {
+        await UntilAsync(
+            primary,
+            "EXISTS (SELECT FROM pg_stat_replication WHERE application_name ~ '^pgraft_4_' "
+                + "AND state = 'streaming')");
         string rules = Path.Combine(primary.DataDirectory, "pg_hba.conf");
         await File.WriteAllTextAsync(rules, "local all all trust\nhost all all samenet trust\n");
         await primary.ReloadAsync();

@@ -107,11 +107,17 @@ public sealed class VersionTests
             "the connection to be logged as restored");
 
         // A follower calls nobody; when it does, that is said as well.
-        await using var channel = (await cluster.LeaderAsync()).CallAs(id);
-        await channel.CallAsync(
-            MessageType.PreVote, new FrameWriter().Int64(0).Int64(0).Int64(0),
-            TimeSpan.FromSeconds(10), TestCluster.Limit);
-        Assert.NotEmpty(Lines(cluster, $"node {id} is no longer refused"));
+        foreach (var node in cluster.Nodes.Where(n => n != stray))
+        {
+            await using var channel = node.CallAs(id);
+            await channel.CallAsync(
+                MessageType.PreVote, new FrameWriter().Int64(0).Int64(0).Int64(0),
+                TimeSpan.FromSeconds(10), TestCluster.Limit);
+        }
+
+        await cluster.UntilAsync(
+            () => Lines(cluster, $"node {id} is no longer refused").Length > 0,
+            "the end of the refusal to be logged");
     }
 
     // One that is away is another matter than one that refuses, and both are said.

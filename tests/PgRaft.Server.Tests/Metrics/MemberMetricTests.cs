@@ -42,9 +42,11 @@ public class MemberMetricTests
         double count = putting.Of("pgraft_replication_duration_seconds_count");
         Assert.InRange(count, puts, 2 * puts);
         Assert.Equal(0, putting.Of("pgraft_replication_duration_seconds_bucket{le=\"0.1\"}"));
+
+        // The times of the slower member overlap: the next put does not wait for it.
         Assert.InRange(
             putting.Of("pgraft_replication_duration_seconds_sum"), count * roundTrip,
-            2 * putting.Seconds);
+            count * putting.Seconds);
         foreach (int id in others)
         {
             string sample = Scrape.Peer("round_trip_seconds", id);
