@@ -193,9 +193,14 @@ core: $(CORE) ## build the core library (NativeAOT)
 
 program: $(PROGRAM) ## build the program pgraft (NativeAOT)
 
+# Both would build the same libraries.  Whoever has done that can have the two made side by side.
+ifdef LIBRARIES_BUILT
+CORE_OPTIONS += --no-dependencies -p:BuildProjectReferences=false
+endif
+
 # Without a .NET SDK, root can install what somebody else has built.
 $(CORE): $(CORE_SOURCES)
-$(PROGRAM): $(call sources_in,$(TOP)/src) | $(CORE)
+$(PROGRAM): $(call sources_in,$(TOP)/src) | $(if $(LIBRARIES_BUILT),,$(CORE))
 $(CORE) $(PROGRAM):
 	@$(need_dotnet)
 	@$(OWNER) check

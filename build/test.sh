@@ -43,6 +43,7 @@ filters=()
 background=
 scratch=
 in_memory=
+is_solution_built=
 
 # Whoever ends a server waits until it has been waited for. That is the business of the machine's
 # first process, and in some containers it attends to it once a second.
@@ -78,6 +79,13 @@ once()
     ) 9>"$scratch/$name.lock"
 }
 
+# One native build leaves a core idle for a third of its time.
+stage_this_release()
+{
+    [ -z "$is_solution_built" ] || nice make -C "$PGRAFT_ROOT" -j2 LIBRARIES_BUILT=1 PG_CONFIG="$PG_CONFIG" >&2 || return
+    nice "$PGRAFT_ROOT/build/stage.sh"
+}
+
 stage_release()
 {
     once "stage-$1" nice "$PGRAFT_ROOT/build/stage-$1.sh"
@@ -93,7 +101,7 @@ needs_stage()
 prepare_tier()
 {
     needs_stage "$1" || return 0
-    PGRAFT_BINDIR=$(once stage nice "$PGRAFT_ROOT/build/stage.sh") || return
+    PGRAFT_BINDIR=$(once stage stage_this_release) || return
     export PGRAFT_BINDIR
     case $1 in
         upgrade)
@@ -117,7 +125,7 @@ build_tests()
             projects+=(tests/PgRaft.Cluster.Tests tests/PgRaft.Upgrade.Tests)
         fi
     done
-    [ ${#projects[@]} -le 2 ] || projects=(PgRaft.sln)
+    [ ${#projects[@]} -le 2 ] || projects=(PgRaft.sln) is_solution_built=yes
     for project in ${projects[@]+"${projects[@]}"}; do
         say "== building $project"
         DOTNET_TieredPGO=0 dotnet build "$PGRAFT_ROOT/$project" -c "$CONFIGURATION" --nologo -v quiet \
