@@ -3,8 +3,6 @@
 // newest timelines that the member knows, in a form that a shell reads (archived_wal.c).
 // Threading: one writer. Failure: PgraftException; a file that cannot be read is never taken for
 // none.
-using System.Globalization;
-using System.Text;
 using System.Text.Json;
 
 using PgRaft.Consensus.Storage;
@@ -63,18 +61,10 @@ internal static class MemberRecordFile
     // A record forgets the timelines that its server has not reached, but their forks stay. Only
     // the registered history shows that a later timeline was abandoned.
     private static void WriteTimelines(
-        IReadOnlyList<Timeline> timelines, string directory, bool areRegistered)
-    {
-        string path = Path.Combine(directory, TimelinesName);
-        byte[] text = Encoding.ASCII.GetBytes(string.Concat(timelines.Select(t => string.Create(
-            CultureInfo.InvariantCulture,
-            $"{t.Number} {t.StartLsn >> 32:X}/{(uint)t.StartLsn:X}\n"))));
-        var known = DurableFile.Read(path).AsSpan();
-        if (!(areRegistered ? known.SequenceEqual(text) : known.StartsWith(text)))
-        {
-            DurableFile.Write(path, text);
-        }
-    }
+        IReadOnlyList<Timeline> timelines, string directory, bool areRegistered) =>
+        PositionsFile.Write(
+            Path.Combine(directory, TimelinesName),
+            timelines.Select(t => ((long)t.Number, t.StartLsn)), mayHaveMore: !areRegistered);
 
     private static void WriteJson(MemberRecord record, string path) => DurableFile.Write(
         path, JsonSerializer.SerializeToUtf8Bytes(record, DatabaseJson.Default.MemberRecord));

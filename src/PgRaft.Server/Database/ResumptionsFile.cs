@@ -4,10 +4,6 @@
 // It is written before the member's record, and a server neither commits nor follows after a
 // resumption until that is saved (MemberRecord.IsCompared).
 // Threading: one writer, which may wait for the disk. Failure: PgraftException.
-using System.Globalization;
-using System.Text;
-
-using PgRaft.Consensus.Storage;
 using PgRaft.Core.Failover;
 
 namespace PgRaft.Server.Database;
@@ -29,12 +25,6 @@ internal static class ResumptionsFile
         var known = state.Resumptions.Count < FailoverState.MostResumptions
             ? state.Resumptions
             : [state.Resumptions[0] with { Lsn = 0 }, .. state.Resumptions.Skip(1)];
-        string path = Path.Combine(directory, FileName);
-        byte[] text = Encoding.ASCII.GetBytes(string.Concat(known.Select(r => string.Create(
-            CultureInfo.InvariantCulture, $"{r.Epoch} {r.Lsn >> 32:X}/{(uint)r.Lsn:X}\n"))));
-        if (!DurableFile.Read(path).AsSpan().SequenceEqual(text))
-        {
-            DurableFile.Write(path, text);
-        }
+        PositionsFile.Write(Path.Combine(directory, FileName), known.Select(r => (r.Epoch, r.Lsn)));
     }
 }
