@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			17u
+#define PGRAFT_ABI_VERSION			18u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -359,6 +359,9 @@ typedef struct PgraftDatabase
 									 * because a file has an error */
 	int32_t		has_low_limits; /* 0 or 1: replay has stopped, because the primary
 								 * allows more connections, workers or locks */
+	int32_t		slots;			/* of the kind that every server keeps */
+	int32_t		missing_slots;	/* of the primary's; -1 = none has told it its
+								 * slots since it has started */
 	int32_t		server_version; /* as server_version_num */
 	int32_t		status;			/* PgraftStatusCode of the order */
 	int32_t		standby_count;	/* of a primary: members that follow it */

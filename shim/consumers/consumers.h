@@ -1,6 +1,6 @@
 /*
  * consumers.h
- *	  No server decodes WAL that a failover could lose.
+ *	  No server decodes WAL that a failover could lose, or lacks WAL that a consumer needs.
  *
  * Threading and failure: see the header of each file.
  */

@@ -120,9 +120,9 @@ hold_message(char type, const char *bytes)
 {
 	if (!holds_logical_slot())
 		return;
-	if (type == 'D')
+	if (type == PGRAFT_DATA_ROW)
 		hold_back(MyReplicationSlot->data.confirmed_flush);
-	else if (type == 'd' && is_streaming)
+	else if (type == PGRAFT_COPY_DATA && is_streaming)
 		hold_back(bytes[0] == 'w' ? end_of_decoded() : MyWalSnd->sentPtr);
 }
 
@@ -143,25 +143,20 @@ requested_start(void)
 	return (uint64) high << 32 | low;
 }
 
-/* CopyBothResponse begins a stream; an error ends it. */
 static int
 put_message(char type, const char *bytes, size_t size)
 {
-	bool		begins = type == 'W' && holds_logical_slot();
-
-	if (begins && pgraft_is_managed() && !RecoveryInProgress())
+	if (type == PGRAFT_COPY_BOTH_RESPONSE && holds_logical_slot() && pgraft_is_managed() && !RecoveryInProgress())
 		hold_back(pgraft_check_consumer(requested_start()));
 	hold_message(type, bytes);
-	if (type == 'W' || type == 'E' || type == 'Z')
-		is_streaming = begins;
+	is_streaming = holds_logical_slot() && pgraft_streams_after(type, is_streaming);
 	return next_methods->putmessage(type, bytes, size);
 }
 
 static void
 put_message_later(char type, const char *bytes, size_t size)
 {
-	if (type == 'c')
-		is_streaming = false;
+	is_streaming = pgraft_streams_after(type, is_streaming);
 	hold_message(type, bytes);
 	next_methods->putmessage_noblock(type, bytes, size);
 }

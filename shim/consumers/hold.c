@@ -38,7 +38,7 @@ send_keepalive(const PQcommMethods *stream)
 	pq_sendint64(&message, MyReplicationSlot->data.confirmed_flush);
 	pq_sendint64(&message, GetCurrentTimestamp());
 	pq_sendbyte(&message, 1);
-	stream->putmessage_noblock('d', message.data, message.len);
+	stream->putmessage_noblock(PGRAFT_COPY_DATA, message.data, message.len);
 	pfree(message.data);
 }
 
@@ -159,6 +159,7 @@ await_standbys(XLogRecPtr upto, const PQcommMethods *stream)
 void
 pgraft_hold_back(XLogRecPtr upto, const PQcommMethods *stream)
 {
-	if (upto > safe_lsn && !is_safe(upto))
+	/* A standby's look is a question to the primary, with which the wait begins anyway. */
+	if (upto > safe_lsn && ((RecoveryInProgress() && pgraft_is_managed()) || !is_safe(upto)))
 		await_standbys(upto, stream);
 }

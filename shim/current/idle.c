@@ -141,7 +141,7 @@ pgraft_await_request(uint64 *question)
 
 	await_input(is_watched && is_busy && pgraft_await_collection(busy_until_ns));
 	is_busy = pgraft_now_ns() < busy_until_ns;
-	record_end = end_of_next_record();
+	record_end = is_watched ? end_of_next_record() : 0;
 	type = peek_type();
 	*question = is_watched && tls_position() == record_end ? pgraft_question_for_input() : PGRAFT_NEW_QUESTION;
 	return type;

@@ -79,7 +79,7 @@ pgraft_show_position(void)
 }
 
 /*
- * Returns why the text is no position of this database, or NULL.
+ * Returns why the text is no position of this standby's primary, or NULL.
  */
 const char *
 pgraft_parse_position(const char *text, PgraftPosition *position)
@@ -94,6 +94,8 @@ pgraft_parse_position(const char *text, PgraftPosition *position)
 		return "it has no permit to be the primary";
 	if (system_id != GetSystemIdentifier())
 		return "the server at its address has another database";
+	if (!pgraft_follows_in(epoch))
+		return "this server does not follow it in its present epoch";
 	position->epoch = epoch;
 	position->commits = commits;
 	position->confirmed = confirmed;

@@ -150,15 +150,7 @@ pgraft_is_question_wanted(int64 now_ms)
 static void
 start_worker(void)
 {
-	BackgroundWorker worker = {
-		.bgw_name = PGRAFT_ASKER_NAME,
-		.bgw_type = PGRAFT_ASKER_NAME,
-		.bgw_flags = BGWORKER_SHMEM_ACCESS,
-		.bgw_start_time = BgWorkerStart_ConsistentState,
-		.bgw_restart_time = BGW_NEVER_RESTART,
-		.bgw_library_name = "pgraft",
-		.bgw_function_name = "pgraft_asker_main"
-	};
+	BackgroundWorker worker = pgraft_describe_worker(PGRAFT_ASKER_NAME, "pgraft_asker_main", BGW_NEVER_RESTART);
 
 	if (RegisterDynamicBackgroundWorker(&worker, NULL))
 		return;

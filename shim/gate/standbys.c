@@ -33,14 +33,18 @@
 
 #define NEEDED(quorum) ((int) ((quorum) >> PGRAFT_MAX_STANDBYS))
 
+/* An election takes less, and so does a copier that still has its data to give up and vote. */
+#define COPY_DELAY_MS 20000
+
 void
-pgraft_standbys_init(PgraftStandbys *standbys)
+pgraft_standbys_init(PgraftStandbys *standbys, PgraftCopies *copies)
 {
 	pg_atomic_init_u64(&standbys->quorum, 0);
 	SpinLockInit(&standbys->lock);
 	ConditionVariableInit(&standbys->confirmed);
 	pg_atomic_init_u32(&standbys->is_awaited, 0);
-	pgraft_slots_init(standbys);
+	pg_atomic_init_u64(&standbys->first_copier_ms, 0);
+	pgraft_slots_init(standbys, copies);
 }
 
 /* The place of a member, which may be given one; -1 = it has none. */
@@ -74,6 +78,26 @@ forget_process(pid_t pid)
 }
 
 /*
+ * A copy of a primary that has restarted has to be made again once that is appointed.  And
+ * the copier asks where it has restarted, which its member has to write down first.
+ */
+static void
+delay_copy_until_appointed(void)
+{
+	PgraftGate *gate = &pgraft_shared()->gate;
+	uint64		none = 0;
+
+	if (PGRAFT_PERMIT_END(pgraft_read_permit()) != 0)
+		return;
+	(void) pg_atomic_compare_exchange_u64(&gate->standbys.first_copier_ms, &none, pgraft_boot_ms());
+	if (pgraft_boot_ms() - (int64) pg_atomic_read_u64(&gate->standbys.first_copier_ms) < COPY_DELAY_MS)
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("pgraft: this server is not copied yet, because the cluster has not confirmed it as its primary"),
+				 errhint("Without a majority, the copy begins after %d s.", COPY_DELAY_MS / 1000)));
+}
+
+/*
  * Whether somebody connects to copy this server's data, or parts of it.  It must be the
  * primary, but needs no permit: the members that copy may be those without whom there
  * is no majority to grant one.  For a role that could not copy, the name means nothing.
@@ -94,6 +118,7 @@ pgraft_admit_copy(const Port *port)
 		ereport(FATAL,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("pgraft: this server is not the primary of epoch %llu or a later one", epoch)));
+	delay_copy_until_appointed();
 	return true;
 }
 

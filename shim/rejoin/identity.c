@@ -2,7 +2,7 @@
  * identity.c
  *	  Which database a data directory has, and the history of its timelines.
  *
- * Threading: the postmaster, or the worker's main thread.
+ * Threading: the postmaster, the worker's main thread, or a backend.
  *
  * On failure: what cannot be read is not known.
  */
@@ -44,20 +44,43 @@ pgraft_read_history(const char *directory, TimeLineID timeline)
 	return history;
 }
 
-/* The cluster's, from the member's record, which has no strings but the names; 0 = not known. */
+/* A member's record has no strings but the names; 0 = it lacks that one, or there is none. */
+static uint64
+number_in(const char *record, const char *name)
+{
+	const char *field = record == NULL ? NULL : strstr(record, psprintf("\"%s\"", name));
+
+	if (field == NULL)
+		return 0;
+	field += strlen(name) + 2;
+	return strtoull(field + strspn(field, ": \t\r\n"), NULL, 10);
+}
+
+/* The cluster's; 0 = not known. */
 static uint64
 expected_system_id(void)
 {
-	static const char name[] = "\"system_id\"";
-	const char *record = pgraft_read_text(pgraft_in_data_dir(PGRAFT_NEXT_RECORD));
-	const char *field;
+	return number_in(pgraft_read_text(pgraft_in_data_dir(PGRAFT_NEXT_RECORD)) ?:
+					 pgraft_read_text(pgraft_in_data_dir(PGRAFT_RECORD)), "system_id");
+}
 
-	if (record == NULL)
-		record = pgraft_read_text(pgraft_in_data_dir(PGRAFT_RECORD));
-	if (record == NULL || (field = strstr(record, name)) == NULL)
-		return 0;
-	field += strlen(name);
-	return strtoull(field + strspn(field, ": \t\r\n"), NULL, 10);
+static const char *
+show_restarted_lsn(void)
+{
+	return psprintf(UINT64_FORMAT, number_in(pgraft_read_text(pgraft_in_data_dir(PGRAFT_RECORD)), "restarted_lsn"));
+}
+
+/* For a member that copies this server (RejoinTask.cs). */
+void
+pgraft_define_restarted_lsn(void)
+{
+	static char *unused = "";
+
+	DefineCustomStringVariable("pgraft.restarted_lsn",
+							   "Where the WAL of a primary ended when it started, until it is appointed again.",
+							   NULL, &unused, "", PGC_INTERNAL,
+							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							   NULL, NULL, show_restarted_lsn);
 }
 
 /* Somebody has put another database here since the member's record was written. */

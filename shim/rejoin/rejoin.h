@@ -68,6 +68,7 @@ typedef struct PgraftFork
 
 extern ControlFileData *pgraft_read_control(const char *directory);
 extern List *pgraft_read_history(const char *directory, TimeLineID timeline);
+extern void pgraft_define_restarted_lsn(void);
 extern bool pgraft_is_other_database(void);
 
 /* ---- wal_mark.c ---- */

@@ -1,9 +1,9 @@
 /*
  * slots_start.c
- *	  Notes in the slots' marks how much WAL a standby has when it starts.
+ *	  Prepares the copies of slots for a standby's start.
  *
- * Why: more may come from the archive, which a copy may not fit (slots/files.c).  After a
- * crash the WAL receiver has not said where its stream ended.
+ * Their marks say how much WAL it has.  More may come from the archive, which a copy may not
+ * fit (slots/files.c), and after a crash the WAL receiver has not said where its stream ended.
  *
  * Threading: the postmaster, while it has no children.
  *
@@ -50,6 +50,11 @@ find_end(void)
 void
 pgraft_note_start_in_slots(void)
 {
-	if (IsPostmasterEnvironment && access("standby.signal", F_OK) == 0)
-		pgraft_mark_end_of_stream(find_end);
+	if (!IsPostmasterEnvironment || access("standby.signal", F_OK) != 0)
+		return;
+
+	/* PostgreSQL would not start with them.  The WAL receiver makes them again. */
+	if (PGRAFT_REPLAY_CHECKS_SLOTS && wal_level >= WAL_LEVEL_LOGICAL && pgraft_awaits_promotion())
+		pgraft_discard_logical_copies();
+	pgraft_mark_end_of_stream(find_end);
 }

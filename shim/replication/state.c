@@ -290,6 +290,7 @@ pgraft_look_at_database(PgraftDatabase *seen)
 		seen->role = PGRAFT_SERVER_PRIMARY;
 		look_at_primary(seen);
 	}
+	pgraft_count_slots(seen);
 	pgraft_look_at_settings(seen);
 	seen->is_recovered = pgraft_is_recovered();
 	seen->unarchived = pgraft_count_unarchived(state == RECOVERY_STATE_DONE, pgraft_pack_role(pgraft_role));

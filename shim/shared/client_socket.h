@@ -17,6 +17,9 @@
 /* Messages of the protocol: from the server, */
 #define PGRAFT_CLOSE_COMPLETE '3'
 #define PGRAFT_COMMAND_COMPLETE 'C'
+#define PGRAFT_COPY_BOTH_RESPONSE 'W'
+#define PGRAFT_COPY_DATA 'd'
+#define PGRAFT_COPY_DONE 'c'
 #define PGRAFT_DATA_ROW 'D'
 #define PGRAFT_ERROR_RESPONSE 'E'
 #define PGRAFT_ROW_DESCRIPTION 'T'
@@ -25,6 +28,14 @@
 /* and from the client. */
 #define PGRAFT_FLUSH 'H'
 #define PGRAFT_QUERY 'Q'
+
+/* Whether a WAL sender streams after such a message. */
+static inline bool
+pgraft_streams_after(char type, bool has_streamed)
+{
+	return type == PGRAFT_COPY_BOTH_RESPONSE ||
+		(has_streamed && type != PGRAFT_COPY_DONE && type != PGRAFT_ERROR_RESPONSE && type != PGRAFT_READY_FOR_QUERY);
+}
 
 /*
  * For the rest of the session, so own must be static.  Its NULL members stay as they were.

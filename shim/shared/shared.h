@@ -59,9 +59,20 @@ typedef struct PgraftStandbys
 	PgraftStandby places[PGRAFT_MAX_STANDBYS];
 	ConditionVariable confirmed;	/* one has more WAL; see consumers/hold.c */
 	pg_atomic_uint32 is_awaited;	/* somebody sleeps on that */
+	pg_atomic_uint64 first_copier_ms;	/* that was told to wait; 0 = none was */
 	pg_atomic_uint32 slot_moves;	/* counts changes of the kept slots */
 	pg_atomic_uint32 slot_marks;	/* and of their marks */
 } PgraftStandbys;
+
+/* What a standby's WAL receiver knows of the primary's slots; see slots/. */
+typedef struct PgraftCopies
+{
+	pg_atomic_uint32 missing;	/* as missing_slots in pgraft_abi.h */
+	pg_atomic_uint32 has_old_primary;	/* it has asked for them, and gets only WAL */
+	pg_atomic_uint32 has_new_files;
+	pg_atomic_uint64 wanted_lsn;	/* files from here on are to be fetched; 0 = none */
+	pg_atomic_uint64 mapped_lsn;	/* mappings from here on were, and are kept; 0 = none */
+} PgraftCopies;
 
 /*
  * permit is as in pgraft_abi.h, and written by the core.  committing counts
@@ -84,6 +95,7 @@ typedef struct PgraftGate
 	struct PGPROC *startup;		/* NULL = it has not told */
 	XLogRecPtr	torn_at;		/* see torn_record.c; the worker's alone */
 	PgraftStandbys standbys;
+	PgraftCopies copies;
 } PgraftGate;
 
 /*
@@ -192,6 +204,7 @@ extern bool pgraft_was_primary_since(uint64 epoch);
 #define PGRAFT_MAKE_ROOM \
 	"Set \"max_worker_processes\" to at least %d, more for parallel queries and other extensions, and restart the server."
 
+extern BackgroundWorker pgraft_describe_worker(const char *name, const char *function, int restart_seconds);
 extern void pgraft_check_worker_slots(void);
 extern int	pgraft_needed_workers(void);
 

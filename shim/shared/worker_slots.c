@@ -1,6 +1,6 @@
 /*
  * worker_slots.c
- *	  Whether "max_worker_processes" leaves room for the worker.
+ *	  What pgraft's background workers are, and whether "max_worker_processes" leaves room.
  *
  * Threading: the postmaster checks; its children inherit the result.
  *
@@ -10,6 +10,22 @@
 
 /* Set in the postmaster, before it has children. */
 static int	needed_workers = 0;
+
+/* It also runs while PostgreSQL recovers, or is a standby: the member votes then. */
+BackgroundWorker
+pgraft_describe_worker(const char *name, const char *function, int restart_seconds)
+{
+	BackgroundWorker worker = {0};
+
+	worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
+	worker.bgw_start_time = BgWorkerStart_PostmasterStart;
+	worker.bgw_restart_time = restart_seconds;
+	strlcpy(worker.bgw_library_name, "pgraft", sizeof(worker.bgw_library_name));
+	strlcpy(worker.bgw_function_name, function, sizeof(worker.bgw_function_name));
+	strlcpy(worker.bgw_name, name, sizeof(worker.bgw_name));
+	strlcpy(worker.bgw_type, name, sizeof(worker.bgw_type));
+	return worker;
+}
 
 /*
  * The least "max_worker_processes" with which the worker would have been started;

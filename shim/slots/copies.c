@@ -5,7 +5,7 @@
  * All but progress is on disk before the next WAL is taken.  What is left of this server's
  * own time as the primary becomes a copy or goes; a slot that a user has made on the
  * standby stays as it is, and so does a copy while somebody uses it.  What could not be
- * done is tried again, at most once a second.
+ * done is tried again, at most once a second, or when older files have come.
  *
  * Threading: the WAL receiver.
  *
@@ -35,6 +35,7 @@ typedef struct Original
 static MemoryContext message_memory = NULL;
 static PgraftSlotsHead head;
 static Original *originals;
+static XLogRecPtr redo_at_message;
 
 /* The copies fit the WAL up to here. */
 static XLogRecPtr streamed_lsn = InvalidXLogRecPtr;
@@ -42,6 +43,9 @@ static XLogRecPtr streamed_lsn = InvalidXLogRecPtr;
 static bool is_retried = false;
 static int64 retry_ms = 0;
 static PgraftSlotList here;
+
+/* Of one look at the slots: the oldest position whose files this server lacks. */
+static XLogRecPtr wanted_lsn;
 
 PGRAFT_NORETURN static void
 refuse_message(void)
@@ -61,6 +65,8 @@ end_of_stream(void)
 static void
 at_exit(int code, Datum arg)
 {
+	pg_atomic_write_u32(&pgraft_shared()->gate.copies.has_old_primary, 0);
+	pgraft_want_older_files(InvalidXLogRecPtr);
 	pgraft_mark_end_of_stream(end_of_stream);
 }
 
@@ -86,6 +92,7 @@ take_message(const char *message, size_t size)
 		refuse_message();
 	memcpy(&head, message, sizeof(head));
 	size -= sizeof(head);
+	redo_at_message = GetRedoRecPtr();
 	if (head.entry_bytes != sizeof(PgraftSlotEntry) || head.count > size / sizeof(PgraftSlotEntry))
 		refuse_message();
 	at = memcpy(MemoryContextAlloc(message_memory, size), message + sizeof(head), size);
@@ -174,6 +181,18 @@ remove_stale(void)
 	}
 }
 
+/* Orders those that are missing.  A restartpoint may have removed mappings that are newer than the message. */
+static PgraftOlderFiles
+look_for_files(const ReplicationSlotPersistentData *wanted)
+{
+	bool		needs_mappings = PGRAFT_IS_LOGICAL(wanted) && (head.has_mappings || GetRedoRecPtr() != redo_at_message);
+	PgraftOlderFiles files = pgraft_check_older_files(wanted->restart_lsn, needs_mappings);
+
+	if (files == PGRAFT_FILES_MISSING && (XLogRecPtrIsInvalid(wanted_lsn) || wanted->restart_lsn < wanted_lsn))
+		wanted_lsn = wanted->restart_lsn;
+	return files;
+}
+
 /* Why this server cannot make a copy now; NULL = it can. */
 static const char *
 obstacle_to(const ReplicationSlotPersistentData *wanted)
@@ -183,13 +202,18 @@ obstacle_to(const ReplicationSlotPersistentData *wanted)
 	if (!PGRAFT_IS_LOGICAL(wanted))
 		return NULL;
 
-	/* With such a slot PostgreSQL would not start. */
-	if (wal_level < WAL_LEVEL_LOGICAL || !EnableHotStandby)
+	/* With such a slot PostgreSQL would not start.  The setting, because limits.c may override it. */
+	if (wal_level < WAL_LEVEL_LOGICAL || strcmp(GetConfigOption("hot_standby", false, false), "on") != 0)
 		return "This server needs \"wal_level\" = logical and \"hot_standby\" = on.";
-	if (!pgraft_has_wal_at(wanted->restart_lsn) ||
-		(head.has_mappings && wanted->restart_lsn < GetRedoRecPtr()))
-		return "It needs older WAL than this server has, and is copied when its consumer has moved on.";
-	return NULL;
+	switch (look_for_files(wanted))
+	{
+		case PGRAFT_FILES_MISSING:
+			return "It needs older files than this server has, and is copied as soon as they are fetched.";
+		case PGRAFT_FILES_REMOVED:
+			return "It needs WAL that this server has removed, and is copied when its consumer has moved on, or after a restart of this server.";
+		default:
+			return NULL;
+	}
 }
 
 /* Once for each slot and reason. */
@@ -270,7 +294,8 @@ update_copy(const ReplicationSlotPersistentData *data, const Original *original)
 	ReplicationSlotRelease();
 }
 
-static void
+/* Returns whether this server has a copy now. */
+static bool
 keep(const Original *original)
 {
 	const char *name = NameStr(original->entry.data.name);
@@ -286,18 +311,45 @@ keep(const Original *original)
 		else
 			create_copy(original);
 		pgraft_list_slots(&here, false);
-		return;
+		return obstacle == NULL;
 	}
 	is_marked = pgraft_read_mark(name, &mark);
 	if (slot->data.persistency == RS_PERSISTENT && !pgraft_is_of_cluster(&slot->data, is_marked))
+	{
 		tell_obstacle(name, "This server has a slot of its own with that name.");
-	else if (!slot->is_active && !is_stale(&slot->data, original))
+		return false;
+	}
+	if (is_stale(&slot->data, original))
+		return false;
+	if (!slot->is_active)
 	{
 		update_copy(&slot->data, original);
 		if (!is_marked || mark.timeline != 0 || mark.streamed_lsn != 0 ||
 			mark.fork_lsn != original->entry.fork_lsn)
 			pgraft_write_mark(name, (PgraftSlotMark) {.fork_lsn = original->entry.fork_lsn});
 	}
+	return slot->data.persistency == RS_PERSISTENT;
+}
+
+/* A physical slot does not wait for its WAL, which its consumer may find in an archive. */
+static void
+keep_all(void)
+{
+	uint32		missing = 0;
+
+	wanted_lsn = InvalidXLogRecPtr;
+	pgraft_list_slots(&here, false);
+	for (uint32 i = 0; i < head.count; i++)
+	{
+		const ReplicationSlotPersistentData *data = &originals[i].entry.data;
+
+		if (!keep(&originals[i]))
+			missing++;
+		else if (!PGRAFT_IS_LOGICAL(data) && !XLogRecPtrIsInvalid(data->restart_lsn))
+			(void) look_for_files(data);
+	}
+	pg_atomic_write_u32(&pgraft_shared()->gate.copies.missing, head.type == PGRAFT_SLOTS_MESSAGE ? missing : (uint32) -1);
+	pgraft_want_older_files(wanted_lsn);
 }
 
 /*
@@ -313,9 +365,7 @@ try_to_follow(void)
 	PG_TRY();
 	{
 		remove_stale();
-		pgraft_list_slots(&here, false);
-		for (uint32 i = 0; i < head.count; i++)
-			keep(&originals[i]);
+		keep_all();
 	}
 	PG_CATCH();
 	{
@@ -354,7 +404,7 @@ follow_message(void)
 }
 
 static void
-note_wal(const char *message, int size)
+note_wal(const char *message, int size, bool has_asked)
 {
 	uint64		start;
 
@@ -363,17 +413,26 @@ note_wal(const char *message, int size)
 	{
 		forget_message();
 		follow_message();
+		pg_atomic_write_u32(&pgraft_shared()->gate.copies.has_old_primary, has_asked);
 	}
 	memcpy(&start, message + 1, sizeof(start));
 	streamed_lsn = Max(streamed_lsn, pg_ntoh64(start) + size - WAL_HEAD_BYTES);
 }
 
+static bool
+is_retry_due(void)
+{
+	return is_retried &&
+		((!XLogRecPtrIsInvalid(wanted_lsn) && pg_atomic_exchange_u32(&pgraft_shared()->gate.copies.has_new_files, 0) != 0) ||
+		 pgraft_boot_ms() >= retry_ms);
+}
+
 /*
  * Called with whatever a WAL receiver gets; size 0 = nothing for now.  True if that was
- * the primary's slots.
+ * the primary's slots, for which it may have asked when it connected.
  */
 bool
-pgraft_receive_slots(const char *message, int size)
+pgraft_receive_slots(const char *message, int size, bool has_asked)
 {
 	if (size > 0 && message[0] == PGRAFT_SLOTS_MESSAGE)
 	{
@@ -383,8 +442,8 @@ pgraft_receive_slots(const char *message, int size)
 		return true;
 	}
 	if (size >= WAL_HEAD_BYTES && message[0] == 'w')
-		note_wal(message, size);
-	else if (size == 0 && is_retried && pgraft_boot_ms() >= retry_ms)
+		note_wal(message, size, has_asked);
+	else if (size == 0 && is_retry_due())
 		follow_message();
 	return false;
 }

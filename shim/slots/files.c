@@ -8,7 +8,7 @@
  * that file it would build one from later WAL, and silently skip the transactions before.
  *
  * WAL from an archive comes without the slots, and may remove rows that a copy needs.  From 16
- * on replay notices that.  Before, the mark says where the stream has ended.
+ * on a hot standby notices that.  Otherwise the mark says where the stream has ended.
  *
  * Threading: any process; a file is replaced as a whole.
  *
@@ -19,14 +19,12 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "access/xlog_internal.h"
 #include "storage/fd.h"
 
 #define MARK "pg_replslot/%s/pgraft"
 #define MARK_TEXT "timeline %u fork %X/%X\n"
 #define MARK_STREAMED "streamed %X/%X\n"
 #define SNAPSHOT "pg_logical/snapshots/%X-%X.snap"
-#define MAPPINGS "pg_logical/mappings"
 
 PGRAFT_NORETURN static void
 fail(const char *verb, const char *path)
@@ -105,10 +103,24 @@ pgraft_write_mark(const char *slot, PgraftSlotMark mark)
 	pg_atomic_fetch_add_u32(&pgraft_shared()->gate.standbys.slot_marks, 1);
 }
 
+static List *
+list_marked(void)
+{
+	DIR		   *directory = AllocateDir("pg_replslot");
+	struct dirent *entry;
+	List	   *names = NIL;
+
+	while ((entry = ReadDir(directory, "pg_replslot")) != NULL)
+		if (strchr(entry->d_name, '.') == NULL && access(psprintf(MARK, entry->d_name), F_OK) == 0)
+			names = lappend(names, pstrdup(entry->d_name));
+	FreeDir(directory);
+	return names;
+}
+
 bool
 pgraft_fears_archive(void)
 {
-	return !PGRAFT_REPLAY_CHECKS_SLOTS && wal_level >= WAL_LEVEL_LOGICAL &&
+	return !(PGRAFT_REPLAY_CHECKS_SLOTS && EnableHotStandby) && wal_level >= WAL_LEVEL_LOGICAL &&
 		recoveryRestoreCommand != NULL && *recoveryRestoreCommand != '\0';
 }
 
@@ -120,25 +132,19 @@ void
 pgraft_mark_end_of_stream(XLogRecPtr (*find_end) (void))
 {
 	XLogRecPtr	end = InvalidXLogRecPtr;
-	DIR		   *directory;
-	struct dirent *entry;
+	ListCell   *cell;
 
-	if (!pgraft_fears_archive())
-		return;
-	directory = AllocateDir("pg_replslot");
-	while ((entry = ReadDir(directory, "pg_replslot")) != NULL)
+	foreach(cell, pgraft_fears_archive() ? list_marked() : NIL)
 	{
 		PgraftSlotMark mark;
 
-		if (strchr(entry->d_name, '.') != NULL || !pgraft_read_mark(entry->d_name, &mark) ||
-			mark.streamed_lsn != 0)
+		if (!pgraft_read_mark(lfirst(cell), &mark) || mark.streamed_lsn != 0)
 			continue;
 		if (end == InvalidXLogRecPtr)
 			end = find_end();
 		mark.streamed_lsn = Max(end, 1);
-		pgraft_write_mark(entry->d_name, mark);
+		pgraft_write_mark(lfirst(cell), mark);
 	}
-	FreeDir(directory);
 }
 
 /* Nothing for a new slot, which needs none. */
@@ -164,35 +170,40 @@ pgraft_remove_snapshot(XLogRecPtr lsn)
 bool
 pgraft_has_mappings(void)
 {
-	DIR		   *directory = AllocateDir(MAPPINGS);
+	DIR		   *directory = AllocateDir(PGRAFT_MAPPINGS);
 	struct dirent *entry;
 
-	while ((entry = ReadDir(directory, MAPPINGS)) != NULL && entry->d_name[0] == '.')
+	while ((entry = ReadDir(directory, PGRAFT_MAPPINGS)) != NULL && entry->d_name[0] == '.')
 		;
 	FreeDir(directory);
 	return entry != NULL;
 }
 
-/* Whether this standby has the WAL from there on, or will get it. */
-bool
-pgraft_has_wal_at(XLogRecPtr lsn)
+/* PostgreSQL's file ends with the slot's data. */
+static bool
+is_logical_on_disk(const char *directory)
 {
-	bool		is_found = lsn >= GetXLogReplayRecPtr(NULL);
-	DIR		   *directory = AllocateDir(XLOGDIR);
-	struct dirent *entry;
-	XLogSegNo	wanted;
+	ReplicationSlotPersistentData data = {0};
+	StringInfo	state = makeStringInfo();
 
-	XLByteToSeg(lsn, wanted, wal_segment_size);
-	while (!is_found && (entry = ReadDir(directory, XLOGDIR)) != NULL)
+	if (append_file(state, psprintf("%s/state", directory)) && state->len >= (int) sizeof(data))
+		memcpy(&data, state->data + state->len - sizeof(data), sizeof(data));
+	return PGRAFT_IS_LOGICAL(&data);
+}
+
+/*
+ * In the postmaster.  PostgreSQL removes a slot's directory with that ending when it starts.
+ */
+void
+pgraft_discard_logical_copies(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, list_marked())
 	{
-		TimeLineID	timeline;
-		XLogSegNo	segment;
+		char	   *path = psprintf("pg_replslot/%s", (char *) lfirst(cell));
 
-		if (!IsXLogFileName(entry->d_name))
-			continue;
-		XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
-		is_found = segment == wanted;
+		if (is_logical_on_disk(path) && rename(path, psprintf("%s.tmp", path)) != 0)
+			fail("rename", path);
 	}
-	FreeDir(directory);
-	return is_found && wanted > XLogGetLastRemovedSegno();
 }

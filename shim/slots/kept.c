@@ -18,10 +18,15 @@
 #define MEMBER_PREFIX "pgraft_"
 
 void
-pgraft_slots_init(PgraftStandbys *standbys)
+pgraft_slots_init(PgraftStandbys *standbys, PgraftCopies *copies)
 {
 	pg_atomic_init_u32(&standbys->slot_moves, 0);
 	pg_atomic_init_u32(&standbys->slot_marks, 0);
+	pg_atomic_init_u32(&copies->missing, (uint32) -1);
+	pg_atomic_init_u32(&copies->has_old_primary, 0);
+	pg_atomic_init_u32(&copies->has_new_files, 0);
+	pg_atomic_init_u64(&copies->wanted_lsn, InvalidXLogRecPtr);
+	pg_atomic_init_u64(&copies->mapped_lsn, InvalidXLogRecPtr);
 }
 
 static bool
@@ -30,8 +35,8 @@ is_of_member(const ReplicationSlot *slot)
 	const char *name = NameStr(slot->data.name);
 	const char *number = name + strlen(MEMBER_PREFIX);
 
-	return memcmp(name, MEMBER_PREFIX, strlen(MEMBER_PREFIX)) == 0 && *number >= '1' &&
-		number[strspn(number, "0123456789")] == '\0';
+	return memcmp(name, MEMBER_PREFIX, strlen(MEMBER_PREFIX)) == 0 &&
+		((*number >= '1' && number[strspn(number, "0123456789")] == '\0') || strcmp(name, PGRAFT_FETCHER_SLOT) == 0);
 }
 
 static bool
@@ -96,6 +101,19 @@ pgraft_list_slots(PgraftSlotList *list, bool only_kept)
 			list->count++;
 	}
 	LWLockRelease(ReplicationSlotControlLock);
+}
+
+/*
+ * For the leader, which prefers a standby that has all.
+ */
+void
+pgraft_count_slots(PgraftDatabase *seen)
+{
+	static PgraftSlotList kept;
+
+	pgraft_list_slots(&kept, true);
+	seen->slots = kept.count;
+	seen->missing_slots = RecoveryInProgress() ? (int32) pg_atomic_read_u32(&pgraft_shared()->gate.copies.missing) : 0;
 }
 
 void

@@ -36,7 +36,7 @@ take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLi
 		fork_lsn = mark.fork_lsn = InvalidXLogRecPtr;
 	else if (data->confirmed_flush > fork_lsn)
 		loss = "Its consumer has received WAL that the failover has lost.";
-	else if (pgraft_fears_archive() && fork_lsn > mark.streamed_lsn)
+	else if ((pgraft_fears_archive() || mark.streamed_lsn != 0) && fork_lsn > mark.streamed_lsn)
 		loss = "This server may have replayed WAL from the archive that removes rows which the slot needs.";
 	if (loss != NULL)
 	{

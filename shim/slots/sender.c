@@ -100,7 +100,7 @@ tell(void)
 		describe(&message, &told, flushed);
 		list_present();
 	} while (!pgraft_are_same_slots(&told, &present, false));
-	next_methods->putmessage_noblock('d', message.data, message.len);
+	next_methods->putmessage_noblock(PGRAFT_COPY_DATA, message.data, message.len);
 	has_told = true;
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(scratch);
@@ -115,24 +115,19 @@ has_news(void)
 		told_marks != pg_atomic_read_u32(&shared->slot_marks);
 }
 
-/* CopyBothResponse begins a stream; an error ends it. */
 static int
 put_message(char type, const char *bytes, size_t size)
 {
-	if (type == 'W' || type == 'E' || type == 'Z')
-	{
-		is_streaming = is_taker && type == 'W';
-		has_told = false;
-	}
+	is_streaming = is_taker && pgraft_streams_after(type, is_streaming);
+	has_told &= type != PGRAFT_COPY_BOTH_RESPONSE;
 	return next_methods->putmessage(type, bytes, size);
 }
 
 static void
 put_message_later(char type, const char *bytes, size_t size)
 {
-	if (type == 'c')
-		is_streaming = false;
-	if (is_streaming && type == 'd' && size > 0 && bytes[0] == 'w')
+	is_streaming = pgraft_streams_after(type, is_streaming);
+	if (is_streaming && type == PGRAFT_COPY_DATA && size > 0 && bytes[0] == 'w')
 	{
 		list_present();
 		if (unlikely(has_news() || !pgraft_are_same_slots(&told, &present, false)))

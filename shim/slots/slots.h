@@ -62,9 +62,10 @@ typedef struct PgraftSlotList
 
 #define PGRAFT_IS_LOGICAL(data) OidIsValid((data)->database)
 
-extern void pgraft_slots_init(PgraftStandbys *standbys);
+extern void pgraft_slots_init(PgraftStandbys *standbys, PgraftCopies *copies);
 extern bool pgraft_is_of_cluster(const ReplicationSlotPersistentData *data, bool is_marked);
 extern void pgraft_list_slots(PgraftSlotList *list, bool only_kept);
+extern void pgraft_count_slots(PgraftDatabase *seen);
 extern void pgraft_copy_slot_list(PgraftSlotList *to, const PgraftSlotList *from);
 extern bool pgraft_is_same_slot(const ReplicationSlotPersistentData *a,
 								const ReplicationSlotPersistentData *b, bool with_progress);
@@ -72,6 +73,8 @@ extern bool pgraft_are_same_slots(const PgraftSlotList *a, const PgraftSlotList 
 extern void pgraft_remove_slot(const ReplicationSlotPersistentData *data, XLogRecPtr end_of_wal);
 
 /* ---- files.c: marks and snapshots ---- */
+
+#define PGRAFT_MAPPINGS "pg_logical/mappings"
 
 /* A slot with a mark is the cluster's.  Any other on a standby is a user's. */
 typedef struct PgraftSlotMark
@@ -89,12 +92,29 @@ extern void pgraft_append_snapshot(StringInfo message, XLogRecPtr lsn);
 extern void pgraft_write_snapshot(XLogRecPtr lsn, const char *bytes, size_t size);
 extern void pgraft_remove_snapshot(XLogRecPtr lsn);
 extern bool pgraft_has_mappings(void);
-extern bool pgraft_has_wal_at(XLogRecPtr lsn);
+extern void pgraft_discard_logical_copies(void);
+
+/* ---- older_files.c: those that a standby lacks ---- */
+
+#define PGRAFT_FETCHER_NAME "pgraft files for slots"
+#define PGRAFT_FETCHER_SLOT "pgraft_fetch"
+#define PGRAFT_NOT_FETCHED "pgraft: could not fetch the files that the primary's replication slots need: %s"
+
+typedef enum PgraftOlderFiles
+{
+	PGRAFT_FILES_PRESENT,
+	PGRAFT_FILES_MISSING,
+	PGRAFT_FILES_REMOVED		/* PostgreSQL would not read them again before a restart */
+} PgraftOlderFiles;
+
+extern char *pgraft_find_missing_segment(XLogRecPtr from);
+extern PgraftOlderFiles pgraft_check_older_files(XLogRecPtr from, bool needs_mappings);
+extern void pgraft_want_older_files(XLogRecPtr from);
 
 /* ---- sender.c, copies.c, primary.c, findings.c ---- */
 
 extern void pgraft_serve_member(bool takes_slots);
-extern bool pgraft_receive_slots(const char *message, int size);
+extern bool pgraft_receive_slots(const char *message, int size, bool has_asked);
 extern void pgraft_tend_slots(TimeLineID timeline);
 extern XLogRecPtr pgraft_check_consumer(XLogRecPtr start_lsn);
 extern int32 pgraft_find_in_slots(PgraftFinding *findings);

@@ -152,7 +152,7 @@ wait_for(const Libpq *libpq, int event, int64 deadline_ns)
 		int			events;
 
 		CHECK_FOR_INTERRUPTS();
-		if (left_ms <= 0 || (libpq->yields_to_reload && ConfigReloadPending))
+		if (left_ms <= 0 || ShutdownRequestPending || (libpq->yields_to_reload && ConfigReloadPending))
 			return false;
 		events = WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH | event,
 								   libpq->socket(libpq->connection), (long) left_ms,

@@ -58,22 +58,6 @@ static bool is_orphan = false;
 /* The server is about to become a standby. */
 static bool is_leaving = false;
 
-/* It also runs while PostgreSQL recovers, or is a standby: the member votes then. */
-BackgroundWorker
-pgraft_describe_worker(const char *name, const char *function, int restart_seconds)
-{
-	BackgroundWorker worker = {0};
-
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
-	worker.bgw_start_time = BgWorkerStart_PostmasterStart;
-	worker.bgw_restart_time = restart_seconds;
-	strlcpy(worker.bgw_library_name, "pgraft", sizeof(worker.bgw_library_name));
-	strlcpy(worker.bgw_function_name, function, sizeof(worker.bgw_function_name));
-	strlcpy(worker.bgw_name, name, sizeof(worker.bgw_name));
-	strlcpy(worker.bgw_type, name, sizeof(worker.bgw_type));
-	return worker;
-}
-
 void
 pgraft_register_worker(void)
 {

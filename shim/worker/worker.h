@@ -17,7 +17,6 @@ extern void pgraft_start_checker(bool is_ordered);
 
 /* ---- worker.c ---- */
 
-extern BackgroundWorker pgraft_describe_worker(const char *name, const char *function, int restart_seconds);
 extern void pgraft_register_worker(void);
 extern PGDLLEXPORT void pgraft_worker_main(Datum arg);
 

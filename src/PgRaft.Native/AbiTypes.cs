@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 17;
+    public const uint Version = 18;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -136,6 +136,8 @@ internal unsafe struct PgraftDatabase
     public int NeededTimeline;
     public int HasSettingsError;
     public int HasLowLimits;
+    public int Slots;
+    public int MissingSlots;
     public int ServerVersion;
     public int Status;
     public int StandbyCount;

@@ -216,6 +216,8 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             Unarchived = seen->Unarchived,
             HasSettingsError = seen->HasSettingsError != 0,
             HasLowLimits = seen->HasLowLimits != 0,
+            Slots = new SlotCount(
+                seen->Slots, Math.Max(seen->MissingSlots, 0), IsUntold: seen->MissingSlots < 0),
             Version = seen->ServerVersion,
             Settings = new(
                 seen->SettingsRevision, (SettingsMarks)seen->SettingsMarks,

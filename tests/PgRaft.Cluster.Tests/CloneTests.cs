@@ -199,8 +199,11 @@ public sealed class CloneTests : ServerTest
     }
 
     // Both would wait for each other otherwise.
-    [Fact]
-    public async Task Data_is_copied_from_a_primary_that_needs_the_copier_for_its_majority()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Data_is_copied_from_a_primary_that_needs_the_copier_for_its_majority(
+        bool hasRestarted)
     {
         var cluster = await ManagedCluster.StartAsync(size: 2);
         Keep(cluster.Servers);
@@ -212,10 +215,15 @@ public sealed class CloneTests : ServerTest
         await Command.RunAsync("chmod", "u+w", Path.Combine(standby.DataDirectory, "pg_serial"));
         await Poll.UntilAsync(
             "the primary has no permit", () => RefusesAsync(cluster.Servers[1]));
+        if (hasRestarted)
+        {
+            await cluster.Servers[1].KillAsync();
+            await cluster.Servers[1].StartAsync();
+        }
 
-        await standby.StartAsync();
+        await standby.TryLaunchAsync();
 
-        await cluster.FollowedAsync(cluster.Servers[1]);
+        Assert.Equal(1, (await cluster.SettledAsync(TimeSpan.FromSeconds(90))).NodeId);
     }
 
     [Fact]

@@ -185,17 +185,40 @@ public sealed class CurrentReadsTests : ServerTest
         await cluster.Servers[2].ExecuteAsync(
             "SELECT pgraft_configure_failover(failover_after => '3 s')");
         var primary = await cluster.PrimaryAsync(TimeSpan.FromSeconds(60));
-        await ahead.ExecuteAsync(
-            $"ALTER SYSTEM SET primary_conninfo = '{Standby.ConnectionTo(primary)}'");
-        await ahead.ExecuteAsync("SELECT pg_reload_conf()");
 
+        await IsRefusedWithAsync(ahead, primary, reader, "does not follow it");
+    }
+
+    // Under a primary of that release, decoding on a standby waits for nothing.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Another_server_is_not_taken_for_a_primary_of_the_previous_release()
+    {
+        var (primary, standby, _) = await StartAsync();
+        await using var other = await TestServer.CreateAsync(9);
+        other.Settings["shared_preload_libraries"] = "''";
+        await other.StartAsync();
+        await using var asleep = await Freezer.ProcessesAsync(standby.WorkerPid);
+        var reader = await OpenAsync(standby, Current, "SET pgraft.request_timeout = 200");
+        await PauseAsync(standby);
+        await primary.ExecuteAsync("UPDATE t SET v = 'new'");
+
+        await IsRefusedWithAsync(standby, other, reader, "may be another");
+    }
+
+    private static async Task IsRefusedWithAsync(
+        TestServer standby, TestServer upstream, Wire reader, string reason)
+    {
+        await standby.ExecuteAsync(
+            $"ALTER SYSTEM SET primary_conninfo = '{Standby.ConnectionTo(upstream)}'");
+        await standby.ExecuteAsync("SELECT pg_reload_conf()");
         await Poll.UntilAsync(
-            "it has asked the new primary",
+            $"it has asked node {upstream.NodeId}",
             async () =>
             {
                 string answer = await reader.AskAsync(Read);
                 Assert.StartsWith("40001", answer, StringComparison.Ordinal);
-                return answer.Contains("does not follow it", StringComparison.Ordinal);
+                return answer.Contains(reason, StringComparison.Ordinal);
             });
     }
 

@@ -298,6 +298,8 @@ print_database(void)
 	FIELD(PgraftDatabase, needed_timeline);
 	FIELD(PgraftDatabase, has_settings_error);
 	FIELD(PgraftDatabase, has_low_limits);
+	FIELD(PgraftDatabase, slots);
+	FIELD(PgraftDatabase, missing_slots);
 	FIELD(PgraftDatabase, server_version);
 	FIELD(PgraftDatabase, status);
 	FIELD(PgraftDatabase, standby_count);

@@ -3,6 +3,8 @@
 // Threading: one thread, below a postmaster without other children, which holds rejoin.lock.
 // Failure: while the old data is in place the task is given up, so that the member votes again and
 // can show the reason. After that it is tried until it succeeds or somebody stops the server.
+using System.Text.Json.Nodes;
+
 namespace PgRaft.Cli.Rejoin;
 
 /// <summary>The file has these names, in lower case.</summary>
@@ -136,12 +138,26 @@ internal sealed class RejoinTask
                 : _stage;
         }
 
+        InheritRestart(source.AskRestartedLsn());
         return _stage switch
         {
             TaskStage.Rewind => _rewind.Prepare(source),
             TaskStage.Aside => SetAsideAndRewind(source),
             _ => CloneOrCount(source),
         };
+    }
+
+    // WAL that the source has written since a restart is no proof that it has lost any. Otherwise
+    // it could not be appointed again, nor could this server while its data needs more WAL.
+    private void InheritRestart(ulong lsn)
+    {
+        const string Name = "restarted_lsn";
+        if (Disk.ReadText(_settings.NextRecord) is { } text && JsonNode.Parse(text) is { } record
+            && ((ulong?)record[Name] ?? 0) != lsn)
+        {
+            record[Name] = lsn;
+            Disk.WriteText(_settings.NextRecord, record.ToJsonString());
+        }
     }
 
     // A rewind that is cut short cannot be repeated, so the file says "clone" before it begins.

@@ -47,6 +47,10 @@ internal sealed class Source(IToolRunner runner, ConnectionString login, string 
         }
     }
 
+    /// <summary>That of its member's record. Release 1.1 has none.</summary>
+    public ulong AskRestartedLsn() =>
+        NumberIn(Query("SELECT pg_catalog.current_setting('pgraft.restarted_lsn', true)"), 0);
+
     /// <summary>That a copy or rewound data is of the server that was checked: each program makes
     /// a connection of its own.</summary>
     public void RequireOwn(string directory)

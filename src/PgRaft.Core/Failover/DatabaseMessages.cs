@@ -152,6 +152,9 @@ public sealed record DatabaseReport
     /// <summary>See <see cref="ServerState.Settings"/>.</summary>
     public SettingsState Settings { get; init; }
 
+    /// <summary>See <see cref="ServerState.Slots"/>.</summary>
+    public SlotCount Slots { get; init; }
+
     /// <summary>Of a read replica: node id of the standby that feeds it; 0 = none does.</summary>
     public int FeederId { get; init; }
 

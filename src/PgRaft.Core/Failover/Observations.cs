@@ -72,6 +72,9 @@ public sealed record MemberObservation
     /// </summary>
     public string? Unfit { get; init; }
 
+    /// <summary>How many replication slots would be lost if it took over.</summary>
+    public int MissingSlots { get; init; }
+
     /// <summary>WAL that it has, and has not replayed.</summary>
     public long BacklogBytes { get; init; }
 

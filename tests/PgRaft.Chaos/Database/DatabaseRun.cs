@@ -268,6 +268,12 @@ internal sealed class DatabaseRun(
             }
         }
 
+        if (options.HasConsumers && !IsAsync && await primary.ScalarAsync<bool>(
+            "SELECT count(database) < 2 FROM pg_replication_slots"))
+        {
+            _violations.Add($"node {primary.NodeId} lacks the slot of a consumer");
+        }
+
         return (primary, lost);
     }
 

@@ -63,6 +63,6 @@ internal sealed record AcceptedLoss(long OrderedMs, string OrderedBy)
     private static int MostComplete(FailoverState state, IEnumerable<MemberObservation> members) =>
         members.Where(m => m.NodeId != state.Primary && m.Priority > 0
                 && m.Report?.Epoch == state.Epoch)
-            .OrderByDescending(m => m.Report!.Value.AgreedLsn).ThenByDescending(m => m.Priority)
-            .Select(m => m.NodeId).FirstOrDefault();
+            .OrderByDescending(m => m.Report!.Value.AgreedLsn).ThenBy(m => m.MissingSlots)
+            .ThenByDescending(m => m.Priority).Select(m => m.NodeId).FirstOrDefault();
 }

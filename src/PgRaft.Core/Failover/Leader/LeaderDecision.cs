@@ -109,6 +109,7 @@ public static class LeaderDecision
         members.Where(m => m.NodeId != state.Primary && m.FollowsEpoch == state.Epoch
                 && m is { Priority: > 0, IsUnknown: false, Unfit: null })
             .OrderBy(m => m.IsDelayed)
+            .ThenBy(m => m.MissingSlots)
             .ThenBy(m => m.HasProblem)
             .ThenByDescending(m => m.Priority)
             .ThenBy(m => m.BacklogBytes / NotableBacklogBytes)
@@ -275,12 +276,15 @@ public static class LeaderDecision
             return Wait("the primary has restarted, and not all standbys have reported their WAL");
         }
 
+        // Slots come before WAL that nobody was promised. In async mode all of it may have been.
         var next = Candidates(state, seen)
             .OrderByDescending(m => m.NodeId == state.Successor && m.Unfit is null)
             .ThenByDescending(m => WouldWrite(state, seen, m))
             .ThenBy(m => m.IsDelayed)
+            .ThenBy(m => state.Mode == SyncMode.Async ? 0 : m.MissingSlots)
             .ThenByDescending(m => m.Report!.Value.AgreedLsn)
             .ThenByDescending(m => m.IsReady)
+            .ThenBy(m => m.MissingSlots)
             .ThenByDescending(m => m.IsRestarted && m.NodeId == state.Primary)
             .ThenByDescending(m => m.Priority)
             .ThenByDescending(m => m.NodeId == state.Primary)

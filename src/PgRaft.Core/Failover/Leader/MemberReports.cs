@@ -114,6 +114,25 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     public UpstreamCheck? CheckOf(FailoverState state, int byId, int ofId, long nowMs) =>
         CheckOf(Recent(state, byId, nowMs), ofId);
 
+    /// <summary>Release 1.1, which has no token, does not. That is no trouble.</summary>
+    public bool KeepsSlots(int nodeId) => this[nodeId]?.Report.Token != 0;
+
+    /// <summary>Counts are compared only where a server cannot tell: they differ for a moment
+    /// whenever a slot is created.</summary>
+    public int MissingSlotsOf(FailoverState state, DatabaseReport report)
+    {
+        if (report.Role != ServerRole.Standby
+            || (KeepsSlots(report.NodeId) && !report.Slots.IsUntold))
+        {
+            return report.Slots.Missing;
+        }
+
+        int all = this[state.Primary]?.Report is { Role: ServerRole.Primary } primary
+            ? primary.Slots.Kept
+            : All.Max(heard => heard.Report.Slots.Kept);
+        return Math.Max(all - report.Slots.Kept, 0);
+    }
+
     /// <summary>One that is down is what it was.</summary>
     public bool IsWitness(FailoverState state, int nodeId) =>
         this[nodeId]?.Report.IsWitness ?? state.Witnesses.Contains(nodeId);
@@ -206,6 +225,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             Unfit = report.Unfit
                 ?? (report.IsRestarted ? null : WhyUnreachable(state, nodeId, nowMs)),
             Checks = report.Checks,
+            MissingSlots = MissingSlotsOf(state, report),
             BacklogBytes = report.Role == ServerRole.Standby
                 ? Math.Max(0, (long)(report.EndLsn - report.ReplayedLsn))
                 : 0,

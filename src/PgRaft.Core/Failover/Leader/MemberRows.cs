@@ -87,10 +87,16 @@ public static class MemberRows
                 : report.IsRestored ? Restored
                 : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
                 : report.StalledMs > StalledMs ? "its disk is stalled"
+                : reports.KeepsSlots(nodeId)
+                    && reports.MissingSlotsOf(state, report) is > 0 and int missing
+                    ? $"it {LacksSlots(missing)}"
                 : report.Problem ?? report.Settings.Problem
                     ?? reports.WhyUnreachable(state, nodeId, nowMs)
                     ?? report.Checks?.FirstOrDefault(c => c is { Times: > 1, Finding: not null })
                         ?.Finding));
+
+    internal static string LacksSlots(int count) =>
+        $"lacks {Words.Count(count, "replication slot")} of the primary; its log says why";
 
     // The primary is there, and it has confirmed nothing for a while.
     private static bool IsWithoutWal(MemberReports reports, FailoverState state, int nodeId) =>

@@ -34,8 +34,8 @@ public readonly struct OperatorOrders(
                 "It is down, cut off or has restarted.", "pgraft_failover() replaces it.");
         }
 
-        int successor = Successors()
-            .FirstOrDefault(m => targetId == 0 ? !m.IsDelayed : m.NodeId == targetId)?.NodeId
+        var successor = Successors()
+            .FirstOrDefault(m => targetId == 0 ? !m.IsDelayed : m.NodeId == targetId)
             ?? throw new PgraftException(
                 StatusCode.WrongState,
                 targetId == 0
@@ -49,7 +49,12 @@ public readonly struct OperatorOrders(
                     : "It must follow the primary, have all of its WAL, and have a "
                         + "\"pgraft.failover_priority\" above 0.",
                 "pgraft.cluster shows what each member does.");
-        return LeaderOrder.Propose(state, state with { Successor = successor }, Requested);
+        return successor.MissingSlots > 0 && leader.Reports.KeepsSlots(successor.NodeId)
+            ? throw new PgraftException(
+                StatusCode.WrongState, $"node {successor.NodeId} cannot take over now",
+                $"It {MemberRows.LacksSlots(successor.MissingSlots)}.",
+                "Try again when it has them. To give them up, drop them or run pgraft_failover().")
+            : LeaderOrder.Propose(state, state with { Successor = successor.NodeId }, Requested);
     }
 
     /// <summary>Replaces the primary now. It may be alive, and have more WAL than any other.
@@ -72,8 +77,12 @@ public readonly struct OperatorOrders(
             CheckNothingIsLost(state, heard);
         }
 
+        // With less WAL, async mode would lose more, and strict mode might have no standby.
+        bool areSlotsFirst = state.Mode == SyncMode.Sync;
         int successor = heard.Where(m => m.Priority > 0).OrderBy(m => !m.IsReady)
-            .ThenByDescending(m => m.FlushedLsn).Select(m => m.NodeId).FirstOrDefault();
+            .ThenBy(m => areSlotsFirst ? m.MissingSlots : 0)
+            .ThenByDescending(m => m.FlushedLsn).ThenBy(m => m.MissingSlots)
+            .Select(m => m.NodeId).FirstOrDefault();
         return state.Phase == EpochPhase.Vacant
             ? default
             : LeaderOrder.Propose(

@@ -23,7 +23,7 @@ public sealed record MemberRecord
 
     /// <summary>Where its WAL ended when it started as a primary, until it is appointed or follows;
     /// 0 = it has not. What it has written beyond may differ from the cluster's WAL, on the same
-    /// timeline.</summary>
+    /// timeline. A copy of such a server has the same.</summary>
     public ulong RestartedLsn { get; init; }
 
     /// <summary>The last epoch in which its WAL was found to be a part of the primary's.</summary>

@@ -49,6 +49,7 @@ public static class MemberReport
                 && IsUnanswered(input.Checks, state.Primary),
             ApiUrl = server.ApiUrl,
             Settings = server.Settings,
+            Slots = server.Slots,
 
             // Restored settings may name the primary of an epoch that the member has left.
             Token = server.RoleUpstream != 0 && server.RoleEpoch < record?.Epoch

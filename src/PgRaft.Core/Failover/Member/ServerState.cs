@@ -136,6 +136,9 @@ public sealed record ServerState
     /// shut down.</summary>
     public bool HasLowLimits { get; init; }
 
+    /// <summary>Its replication slots, without those of members.</summary>
+    public SlotCount Slots { get; init; }
+
     /// <summary>PostgreSQL's server_version_num.</summary>
     public int Version { get; init; }
 

@@ -78,7 +78,7 @@ internal sealed class RollingRestart(
         return standbys.FirstOrDefault(m => IsDue(m.NodeId)) is { } next
                 ? Restart(next.NodeId, isForPromotion: false)
             : HasSwitched || !IsDue(state.Primary) ? Finish()
-            : isLowering && Successors().FirstOrDefault() is { } successor
+            : isLowering && Successors().FirstOrDefault() is { MissingSlots: 0 } successor
                 ? Restart(successor.NodeId, isForPromotion: true)
             : SwitchOver(Successors().FirstOrDefault());
     }
@@ -99,6 +99,8 @@ internal sealed class RollingRestart(
     private LeaderOrder SwitchOver(MemberObservation? successor) =>
         successor is null || !SurvivalCheck.Survives(state, seen, [state.Primary])
             ? Wait($"writes would stop without node {state.Primary}")
+        : successor.MissingSlots > 0
+            ? Wait($"node {successor.NodeId} {MemberRows.LacksSlots(successor.MissingSlots)}")
             : LeaderOrder.Propose(
                 state,
                 state with

@@ -94,6 +94,8 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     /// <summary>How its data was last replaced.</summary>
     public JoinKind? Replaced { get; private set; }
 
+    public SlotCount Slots { get; set; }
+
     public FakeSettings Settings { get; } = new();
 
     /// <summary>The read replicas that have a slot here.</summary>
@@ -214,6 +216,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         });
     }
 
+    /// <summary>As in release 1.1, until its next start.</summary>
+    public void DropToken() => _token = 0;
+
     public void SetTokens(IReadOnlyList<MemberToken> tokens) => _tokens = tokens;
 
     public void EndSessions() => Later(0, 20, () => (_sessions, _committingLsn) = (0, 0));
@@ -280,6 +285,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Permit = Permit,
         Token = _token,
         Settings = Settings.State,
+        Slots = Slots,
         HasLowLimits = Settings.IsTooLow,
         IsRestored = IsRestored,
         IsRecovered = IsRecovered,
@@ -456,7 +462,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
                     || source.Wal.Contains(Wal.UpTo(Wal.ForkWith(source.Wal))),
                 "a rewind leaves diverged data");
             (Wal, Replaced, OldestLsn) = (source.Wal, order.How, 0);
-            node.Save(order.Next);
+            node.Save(order.Next with { RestartedLsn = cluster[source.Id].Record!.RestartedLsn });
         }
 
         _rejoin = null;

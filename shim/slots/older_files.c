@@ -1,0 +1,112 @@
+/*
+ * older_files.c
+ *	  Whether a standby has the files from a slot's position on, and how it orders the rest.
+ *
+ * A copy of the primary has WAL only from its start, and a consumer may be days behind.
+ * Decoding also needs the files in pg_logical/mappings, which a restartpoint removes while
+ * no slot keeps them.  Another process fetches both (consumers/fetcher.c), so that the
+ * stream, and the commits that wait for it, go on meanwhile.
+ *
+ * Threading: the WAL receiver; that process ends with it.
+ *
+ * On failure: the process is started again, after longer and longer pauses.
+ */
+#include "slots/slots.h"
+
+#include <unistd.h>
+
+#include "access/timeline.h"
+#include "access/xlog_internal.h"
+#include "utils/memutils.h"
+
+#define FIRST_PAUSE_MS 1000
+#define LONGEST_PAUSE_MS 60000
+
+static BackgroundWorkerHandle *fetcher = NULL;
+
+/*
+ * The name of the newest segment from there on that this standby lacks, or NULL.  Older files may
+ * be there, of other timelines too.  Also in the process that fetches.
+ */
+char *
+pgraft_find_missing_segment(XLogRecPtr from)
+{
+	static XLogSegNo unbroken = 0;
+	TimeLineID	timeline;
+	XLogRecPtr	replayed = GetXLogReplayRecPtr(&timeline);
+	List	   *history = NIL;
+
+	if (unbroken == 0)
+		unbroken = replayed / wal_segment_size;
+	for (; unbroken > from / wal_segment_size; unbroken--)
+	{
+		char		name[MAXFNAMELEN];
+
+		if (history == NIL)
+			history = readTimeLineHistory(timeline);
+		XLogFileName(name, tliOfPointInHistory(unbroken * wal_segment_size - 1, history), unbroken - 1,
+					 wal_segment_size);
+		if (access(psprintf(XLOGDIR "/%s", name), F_OK) != 0)
+			return pstrdup(name);
+	}
+	return NULL;
+}
+
+PgraftOlderFiles
+pgraft_check_older_files(XLogRecPtr from, bool needs_mappings)
+{
+	XLogRecPtr	mapped = pg_atomic_read_u64(&pgraft_shared()->gate.copies.mapped_lsn);
+
+	/* It still asks for the checkpoint with which it begins. */
+	if (XLogRecPtrIsInvalid(GetXLogReplayRecPtr(NULL)))
+		return PGRAFT_FILES_MISSING;
+	if (from / wal_segment_size <= XLogGetLastRemovedSegno())
+		return PGRAFT_FILES_REMOVED;
+	if (needs_mappings && from < GetRedoRecPtr() && (XLogRecPtrIsInvalid(mapped) || from < mapped))
+		return PGRAFT_FILES_MISSING;
+	return pgraft_find_missing_segment(from) == NULL ? PGRAFT_FILES_PRESENT : PGRAFT_FILES_MISSING;
+}
+
+static void
+start_fetcher(void)
+{
+	BackgroundWorker worker = pgraft_describe_worker(PGRAFT_FETCHER_NAME, "pgraft_fetcher_main", BGW_NEVER_RESTART);
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+	if (fetcher != NULL)
+		pfree(fetcher);
+	fetcher = NULL;
+	if (!RegisterDynamicBackgroundWorker(&worker, &fetcher))
+		ereport(LOG,
+				(errmsg(PGRAFT_NOT_FETCHED, "no background worker is free"),
+				 errhint("Raise \"max_worker_processes\" on all servers.")));
+	MemoryContextSwitchTo(caller);
+}
+
+/*
+ * At each look at the slots: the oldest position whose files are missing, or none.
+ */
+void
+pgraft_want_older_files(XLogRecPtr from)
+{
+	static int64 pause_ms = FIRST_PAUSE_MS;
+	static int64 start_ms = 0;
+	XLogRecPtr	before = pg_atomic_exchange_u64(&pgraft_shared()->gate.copies.wanted_lsn, from);
+	pid_t		pid;
+
+	if (XLogRecPtrIsInvalid(from))
+		pause_ms = FIRST_PAUSE_MS;
+	if (fetcher != NULL && GetBackgroundWorkerPid(fetcher, &pid) != BGWH_STOPPED)
+	{
+		/* It keeps nothing from before the position that it has begun with. */
+		if (from < before)
+			TerminateBackgroundWorker(fetcher);
+	}
+	else if (!XLogRecPtrIsInvalid(from) && !XLogRecPtrIsInvalid(GetXLogReplayRecPtr(NULL)) &&
+			 pgraft_boot_ms() >= start_ms)
+	{
+		start_ms = pgraft_boot_ms() + pause_ms;
+		pause_ms = Min(2 * pause_ms, LONGEST_PAUSE_MS);
+		start_fetcher();
+	}
+}

@@ -1,0 +1,143 @@
+// A server that starts without the cluster's slots gets them, however far behind their consumers
+// are, and is passed over until then.
+using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
+
+namespace PgRaft.Cluster.Tests;
+
+[Trait("Category", "slow")]
+public sealed class NewServerSlotTests : ServerTest
+{
+    private const string Changes =
+        "SELECT string_agg(substring(data FROM '\\w+\\[.*'), ', ') "
+        + "FROM pg_logical_slot_get_changes('cdc', NULL, NULL) WHERE data ~ '^table public.load'";
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
+
+    // The transaction changes a catalog that is rewritten later, so its decoding needs mappings.
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_new_copy_fetches_the_older_files_that_slots_need()
+    {
+        var (cluster, primary) = await StartAsync();
+        await primary.ExecuteAsync("SELECT pg_create_physical_replication_slot('backup', true)");
+        string oldest = await SwitchWalAsync(primary);
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await primary.ExecuteAsync(
+            "INSERT INTO load VALUES (1); ALTER TABLE load RENAME a TO b; "
+            + "INSERT INTO load VALUES (2)");
+        await primary.ExecuteAsync("VACUUM FULL pg_attribute");
+        await SwitchWalAsync(primary);
+
+        var copy = await CopyAsync(cluster, 2);
+        await Command.RunAsync(
+            "find", $"{copy.DataDirectory}/pg_logical/mappings", "-type", "f", "-delete");
+        await copy.StartAsync();
+
+        await Poll.UntilAsync(
+            "the WAL of the physical slot",
+            () => File.Exists($"{copy.DataDirectory}/pg_wal/{oldest}"));
+        await UntilAsync(copy, "array_agg(slot_name ORDER BY slot_name) = '{backup,cdc}' "
+            + "FROM pg_replication_slots");
+        await cluster.FollowedAsync(primary, Patience);
+        await UntilAsync(cluster.Servers[3], "pgraft_switchover(2)");
+        await cluster.PrimaryAsync(Patience);
+        Assert.Equal("a[integer]:1, b[integer]:2", await copy.ScalarAsync<string>(Changes));
+    }
+
+    [Fact]
+    public async Task A_copy_that_cannot_fetch_them_says_why_and_is_passed_over()
+    {
+        var (cluster, primary) = await StartAsync();
+        await primary.ExecuteAsync("CREATE ROLE weak LOGIN REPLICATION");
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await primary.ExecuteAsync("INSERT INTO load VALUES (1)");
+        var copy = await CopyAsync(cluster, 2);
+        copy.Settings["pgraft.replication_conninfo"] = "'user=weak'";
+        copy.Settings["pgraft.failover_priority"] = "9";
+        await copy.StartAsync();
+
+        await copy.WaitForLogAsync("could not fetch .* permission denied");
+        await UntilAsync(primary, "note ~ 'lacks 1 replication slot' AND lag_bytes = 0 "
+            + "AND sync = 'async' FROM pgraft.cluster WHERE node_id = 2");
+        await primary.KillAsync();
+
+        var next = await cluster.PrimaryAsync(Patience);
+        Assert.Equal(3, next.NodeId);
+        await primary.StartAsync();
+        await UntilAsync(primary, "pg_is_in_recovery()");
+        await next.ExecuteAsync("ALTER ROLE weak SUPERUSER");
+        await UntilAsync(copy, "'cdc' IN (SELECT slot_name FROM pg_replication_slots)");
+        Assert.Equal("a[integer]:1", await next.ScalarAsync<string>(Changes));
+    }
+
+    // One copy is enough, because the standby first votes with the data that it has.
+    [Fact]
+    public async Task A_power_failure_during_a_copy_leaves_the_primary_and_its_slots()
+    {
+        var (cluster, primary) = await StartAsync(size: 2);
+        var standby = cluster.Servers[2];
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await primary.ExecuteAsync("INSERT INTO load VALUES (1)");
+        await ScatteredData.MakeStrangeAsync(standby);
+        await using (await HeldCopies.OnAsync(primary))
+        {
+            var starting = standby.TryStartAsync();
+            await HeldCopies.ProgramOfAsync(standby);
+            ServerProcesses.KillBelow(Path.GetDirectoryName(standby.DataDirectory)!);
+            await starting;
+        }
+
+        await primary.KillAsync();
+        await primary.StartAsync();
+        await standby.TryLaunchAsync();
+
+        Assert.Same(primary, await cluster.SettledAsync(Patience));
+        Assert.Single(standby.Log().Split('\n'), line => line.EndsWith(
+            "this server can follow the primary now", StringComparison.Ordinal));
+        Assert.Equal("a[integer]:1", await primary.ScalarAsync<string>(Changes));
+    }
+
+    // The successor starts without hot standby, and from 16 on cannot do so with a logical slot.
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task Slots_survive_a_restart_that_lowers_a_limit()
+    {
+        var (cluster, primary) = await StartAsync();
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await primary.ExecuteAsync("INSERT INTO load VALUES (1)");
+        await UntilAsync(primary, "pgraft_set_config('max_locks_per_transaction', '50')");
+
+        Assert.Equal("finished", await cluster.RestartAsync(Patience));
+
+        var next = await cluster.PrimaryAsync(Patience);
+        Assert.Equal("a[integer]:1", await next.ScalarAsync<string>(Changes));
+    }
+
+    private static Task UntilAsync(TestServer server, string condition) => Poll.UntilAsync(
+        $"on node {server.NodeId}: {condition}",
+        () => server.ScalarAsync<bool>($"SELECT (SELECT {condition}) IS TRUE"), Patience);
+
+    private static Task<string> SwitchWalAsync(TestServer primary) => primary.ScalarAsync<string>(
+        "INSERT INTO probe VALUES (1); SELECT pg_walfile_name(pg_switch_wal())");
+
+    private static async Task<TestServer> CopyAsync(ManagedCluster cluster, int id)
+    {
+        var server = cluster.Servers[id];
+        await server.StopAsync();
+        Directory.Delete(server.DataDirectory, recursive: true);
+        await Command.RunPostgresAsync(
+            "pg_basebackup", "-N", "-R", "-c", "fast",
+            "-d", Standby.ConnectionTo(cluster.Servers[1]), "-D", server.DataDirectory);
+        return server;
+    }
+
+    private async Task<(ManagedCluster Cluster, TestServer Primary)> StartAsync(int size = 3)
+    {
+        var cluster = await ManagedCluster.StartAsync(
+            size, configure: s => s.Settings["wal_level"] = "logical",
+            prepare: s => s.ExecuteAsync("CREATE TABLE load (a int)"));
+        Keep(cluster.Servers);
+        return (cluster, cluster.Servers[1]);
+    }
+}
