@@ -221,9 +221,13 @@ public sealed class CloneTests : ServerTest
             await cluster.Servers[1].StartAsync();
         }
 
-        await standby.TryLaunchAsync();
+        // A copy of a restarted primary begins late, and is made a second time.
+        var start = await (hasRestarted ? standby.TryLaunchAsync() : standby.TryStartAsync());
 
-        Assert.Equal(1, (await cluster.SettledAsync(TimeSpan.FromSeconds(90))).NodeId);
+        Assert.True(start.Status == 0, start.Output);
+        await cluster.FollowedAsync(
+            cluster.Servers[1], hasRestarted ? TimeSpan.FromSeconds(90) : null);
+        Assert.Equal(1, (await cluster.PrimaryAsync()).NodeId);
     }
 
     [Fact]
@@ -271,7 +275,7 @@ public sealed class CloneTests : ServerTest
     private static Task<string> TaskOfAsync(TestServer server) =>
         File.ReadAllTextAsync(Path.Combine(server.DirectoryBeside, "rejoin"));
 
-    private static async Task KillWhenAsync(TestServer server, Func<Task> isThere)
+    internal static async Task KillWhenAsync(TestServer server, Func<Task> isThere)
     {
         var starting = server.TryStartAsync();
         await isThere();

@@ -82,10 +82,7 @@ public sealed class NewServerSlotTests : ServerTest
         await ScatteredData.MakeStrangeAsync(standby);
         await using (await HeldCopies.OnAsync(primary))
         {
-            var starting = standby.TryStartAsync();
-            await HeldCopies.ProgramOfAsync(standby);
-            ServerProcesses.KillBelow(Path.GetDirectoryName(standby.DataDirectory)!);
-            await starting;
+            await CloneTests.KillWhenAsync(standby, () => HeldCopies.ProgramOfAsync(standby));
         }
 
         await primary.KillAsync();
