@@ -16,7 +16,6 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "access/rewriteheap.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
 #include "postmaster/interrupt.h"
@@ -123,25 +122,20 @@ fetch_file(const char *path, const char *to)
 	return piece[0] == '\0' ? -1 : size;
 }
 
-/* Replay makes those from the last restartpoint on. */
+/* Replay makes the later ones. */
 static void
 fetch_mappings(XLogRecPtr from)
 {
-	XLogRecPtr	redo = GetRedoRecPtr();
+	XLogRecPtr	replayed = GetXLogReplayRecPtr(NULL);
 	XLogRecPtr	oldest;
 
 	for (char *rest = ask(LIST_MAPPINGS); rest != NULL;)
 	{
 		char	   *name = strsep(&rest, " ");
 		char	   *path = psprintf(PGRAFT_MAPPINGS "/%s", name);
-		uint32		high;
-		uint32		low;
-		uint32		other;
-		int			length = 0;
+		XLogRecPtr	lsn = pgraft_lsn_of_mapping(name);
 
-		(void) sscanf(name, LOGICAL_REWRITE_FORMAT "%n", &other, &other, &high, &low, &other, &other, &length);
-		if (length > 0 && name[length] == '\0' &&
-			((uint64) high << 32 | low) >= from && ((uint64) high << 32 | low) < redo)
+		if (lsn >= from && lsn <= replayed)
 			(void) fetch_file(path, path);
 	}
 	fsync_fname(PGRAFT_MAPPINGS, true);

@@ -185,7 +185,8 @@ remove_stale(void)
 static PgraftOlderFiles
 look_for_files(const ReplicationSlotPersistentData *wanted)
 {
-	bool		needs_mappings = PGRAFT_IS_LOGICAL(wanted) && (head.has_mappings || GetRedoRecPtr() != redo_at_message);
+	bool		needs_mappings = PGRAFT_IS_LOGICAL(wanted) &&
+		(head.mapping_lsn >= wanted->restart_lsn || GetRedoRecPtr() != redo_at_message);
 	PgraftOlderFiles files = pgraft_check_older_files(wanted->restart_lsn, needs_mappings);
 
 	if (files == PGRAFT_FILES_MISSING && (XLogRecPtrIsInvalid(wanted_lsn) || wanted->restart_lsn < wanted_lsn))

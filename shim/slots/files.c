@@ -19,6 +19,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "access/rewriteheap.h"
 #include "storage/fd.h"
 
 #define MARK "pg_replslot/%s/pgraft"
@@ -166,17 +167,34 @@ pgraft_remove_snapshot(XLogRecPtr lsn)
 	(void) unlink(psprintf(SNAPSHOT, LSN_FORMAT_ARGS(lsn)));
 }
 
-/* Whether a catalog was rewritten, which decoding from before needs files for. */
-bool
-pgraft_has_mappings(void)
+/* Where a catalog was rewritten: decoding from before needs that file.  Invalid for other names. */
+XLogRecPtr
+pgraft_lsn_of_mapping(const char *name)
+{
+	uint32		high;
+	uint32		low;
+	uint32		other;
+	int			length = 0;
+
+	(void) sscanf(name, LOGICAL_REWRITE_FORMAT "%n", &other, &other, &high, &low, &other, &other, &length);
+	return length > 0 && name[length] == '\0' ? (uint64) high << 32 | low : InvalidXLogRecPtr;
+}
+
+XLogRecPtr
+pgraft_find_newest_mapping(void)
 {
 	DIR		   *directory = AllocateDir(PGRAFT_MAPPINGS);
 	struct dirent *entry;
+	XLogRecPtr	newest = InvalidXLogRecPtr;
 
-	while ((entry = ReadDir(directory, PGRAFT_MAPPINGS)) != NULL && entry->d_name[0] == '.')
-		;
+	while ((entry = ReadDir(directory, PGRAFT_MAPPINGS)) != NULL)
+	{
+		XLogRecPtr	lsn = pgraft_lsn_of_mapping(entry->d_name);
+
+		newest = Max(newest, lsn);
+	}
 	FreeDir(directory);
-	return entry != NULL;
+	return newest;
 }
 
 /* PostgreSQL's file ends with the slot's data. */

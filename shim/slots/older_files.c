@@ -3,9 +3,10 @@
  *	  Whether a standby has the files from a slot's position on, and how it orders the rest.
  *
  * A copy of the primary has WAL only from its start, and a consumer may be days behind.
- * Decoding also needs the files in pg_logical/mappings, which a restartpoint removes while
- * no slot keeps them.  Another process fetches both (consumers/fetcher.c), so that the
- * stream, and the commits that wait for it, go on meanwhile.
+ * Decoding also needs the files in pg_logical/mappings, or it silently uses a wrong catalog.
+ * Without a logical slot a restartpoint removes them all, even those newer than itself.
+ * Another process fetches both (consumers/fetcher.c), so that the stream, and the commits
+ * that wait for it, go on meanwhile.
  *
  * Threading: the WAL receiver; that process ends with it.
  *
@@ -56,13 +57,14 @@ PgraftOlderFiles
 pgraft_check_older_files(XLogRecPtr from, bool needs_mappings)
 {
 	XLogRecPtr	mapped = pg_atomic_read_u64(&pgraft_shared()->gate.copies.mapped_lsn);
+	XLogRecPtr	replayed = GetXLogReplayRecPtr(NULL);
 
 	/* It still asks for the checkpoint with which it begins. */
-	if (XLogRecPtrIsInvalid(GetXLogReplayRecPtr(NULL)))
+	if (XLogRecPtrIsInvalid(replayed))
 		return PGRAFT_FILES_MISSING;
 	if (from / wal_segment_size <= XLogGetLastRemovedSegno())
 		return PGRAFT_FILES_REMOVED;
-	if (needs_mappings && from < GetRedoRecPtr() && (XLogRecPtrIsInvalid(mapped) || from < mapped))
+	if (needs_mappings && from < replayed && (XLogRecPtrIsInvalid(mapped) || from < mapped))
 		return PGRAFT_FILES_MISSING;
 	return pgraft_find_missing_segment(from) == NULL ? PGRAFT_FILES_PRESENT : PGRAFT_FILES_MISSING;
 }

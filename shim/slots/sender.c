@@ -66,7 +66,7 @@ describe(StringInfo message, const PgraftSlotList *list, XLogRecPtr flushed)
 	memset(&head, 0, sizeof(head));
 	head.type = PGRAFT_SLOTS_MESSAGE;
 	head.is_managed = pgraft_is_managed();
-	head.has_mappings = list->count > 0 && pgraft_has_mappings();
+	head.mapping_lsn = list->count > 0 ? pgraft_find_newest_mapping() : InvalidXLogRecPtr;
 	head.entry_bytes = sizeof(PgraftSlotEntry);
 	head.count = list->count;
 	head.member_slots = list->member_slots;

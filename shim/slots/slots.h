@@ -30,11 +30,11 @@ typedef struct PgraftSlotsHead
 {
 	char		type;
 	bool		is_managed;		/* otherwise no slots follow */
-	bool		has_mappings;	/* pg_logical/mappings has files */
 	uint32		entry_bytes;	/* sizeof(PgraftSlotEntry) */
 	uint32		count;			/* of entries, each followed by its snapshot */
 	uint32		member_slots;	/* so many more a primary needs */
 	XLogRecPtr	flushed_lsn;	/* the slots fit at least the WAL up to here */
+	XLogRecPtr	mapping_lsn;	/* of the newest file in pg_logical/mappings; 0 = none */
 } PgraftSlotsHead;
 
 typedef struct PgraftSlotEntry
@@ -91,7 +91,8 @@ extern void pgraft_mark_end_of_stream(XLogRecPtr (*find_end) (void));
 extern void pgraft_append_snapshot(StringInfo message, XLogRecPtr lsn);
 extern void pgraft_write_snapshot(XLogRecPtr lsn, const char *bytes, size_t size);
 extern void pgraft_remove_snapshot(XLogRecPtr lsn);
-extern bool pgraft_has_mappings(void);
+extern XLogRecPtr pgraft_lsn_of_mapping(const char *name);
+extern XLogRecPtr pgraft_find_newest_mapping(void);
 extern void pgraft_discard_logical_copies(void);
 
 /* ---- older_files.c: those that a standby lacks ---- */

@@ -3,6 +3,8 @@
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
+using static PgRaft.Cluster.Tests.Support.Conditions;
+
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
@@ -12,9 +14,6 @@ public sealed class NewServerSlotTests : ServerTest
         "SELECT string_agg(substring(data FROM '\\w+\\[.*'), ', ') "
         + "FROM pg_logical_slot_get_changes('cdc', NULL, NULL) WHERE data ~ '^table public.load'";
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
-
-    // The transaction changes a catalog that is rewritten later, so its decoding needs mappings.
     [Fact]
     [Trait("Category", "versions")]
     public async Task A_new_copy_fetches_the_older_files_that_slots_need()
@@ -23,10 +22,7 @@ public sealed class NewServerSlotTests : ServerTest
         await primary.ExecuteAsync("SELECT pg_create_physical_replication_slot('backup', true)");
         string oldest = await SwitchWalAsync(primary);
         await Consumers.CreateSlotAsync(primary, "cdc");
-        await primary.ExecuteAsync(
-            "INSERT INTO load VALUES (1); ALTER TABLE load RENAME a TO b; "
-            + "INSERT INTO load VALUES (2)");
-        await primary.ExecuteAsync("VACUUM FULL pg_attribute");
+        await ChangeAndRewriteCatalogAsync(primary);
         await SwitchWalAsync(primary);
 
         var copy = await CopyAsync(cluster, 2);
@@ -43,6 +39,29 @@ public sealed class NewServerSlotTests : ServerTest
         await UntilAsync(cluster.Servers[3], "pgraft_switchover(2)");
         await cluster.PrimaryAsync(Patience);
         Assert.Equal("a[integer]:1, b[integer]:2", await copy.ScalarAsync<string>(Changes));
+    }
+
+    // Without a logical slot a restartpoint removes all mappings, also those that are newer.
+    [Fact]
+    public async Task A_slot_that_is_copied_late_gets_the_mappings_that_a_restartpoint_removed()
+    {
+        var (cluster, primary) = await StartAsync();
+        var standby = cluster.Servers[2];
+        await standby.ExecuteAsync("SELECT pg_create_physical_replication_slot('cdc', true)");
+        await primary.ExecuteAsync("CHECKPOINT");
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await UntilAsync(primary, "note ~ 'lacks 1' FROM pgraft.cluster WHERE node_id = 2");
+        await ChangeAndRewriteCatalogAsync(primary);
+        string end = await primary.ScalarAsync<string>("SELECT pg_current_wal_lsn()::text");
+        await UntilAsync(standby, $"pg_last_wal_replay_lsn() >= '{end}'");
+        await standby.ExecuteAsync("CHECKPOINT");
+        Assert.Empty(Directory.GetFiles($"{standby.DataDirectory}/pg_logical/mappings"));
+
+        await standby.ExecuteAsync("SELECT pg_drop_replication_slot('cdc')");
+
+        await UntilAsync(cluster.Servers[3], "pgraft_switchover(2)");
+        await cluster.PrimaryAsync(Patience);
+        Assert.Equal("a[integer]:1, b[integer]:2", await standby.ScalarAsync<string>(Changes));
     }
 
     [Fact]
@@ -103,17 +122,32 @@ public sealed class NewServerSlotTests : ServerTest
         var (cluster, primary) = await StartAsync();
         await Consumers.CreateSlotAsync(primary, "cdc");
         await primary.ExecuteAsync("INSERT INTO load VALUES (1)");
+        await primary.ExecuteAsync("SELECT pg_create_physical_replication_slot('backup', true)");
+        foreach (var server in cluster.Servers.Servers)
+        {
+            await UntilAsync(server, "NOT active FROM pg_replication_slots WHERE slot_name ~ '^b'");
+            await File.Create(InPhysicalSlot(server)).DisposeAsync();
+        }
+
         await UntilAsync(primary, "pgraft_set_config('max_locks_per_transaction', '50')");
 
         Assert.Equal("finished", await cluster.RestartAsync(Patience));
 
         var next = await cluster.PrimaryAsync(Patience);
         Assert.Equal("a[integer]:1", await next.ScalarAsync<string>(Changes));
+        Assert.True(File.Exists(InPhysicalSlot(next)), "the physical slot was made again");
+
+        static string InPhysicalSlot(TestServer s) => $"{s.DataDirectory}/pg_replslot/backup/same";
     }
 
-    private static Task UntilAsync(TestServer server, string condition) => Poll.UntilAsync(
-        $"on node {server.NodeId}: {condition}",
-        () => server.ScalarAsync<bool>($"SELECT (SELECT {condition}) IS TRUE"), Patience);
+    // The transaction changes a catalog that is rewritten later, so its decoding needs mappings.
+    private static async Task ChangeAndRewriteCatalogAsync(TestServer primary)
+    {
+        await primary.ExecuteAsync(
+            "INSERT INTO load VALUES (1); ALTER TABLE load RENAME a TO b; "
+            + "INSERT INTO load VALUES (2)");
+        await primary.ExecuteAsync("VACUUM FULL pg_attribute");
+    }
 
     private static Task<string> SwitchWalAsync(TestServer primary) => primary.ScalarAsync<string>(
         "INSERT INTO probe VALUES (1); SELECT pg_walfile_name(pg_switch_wal())");
