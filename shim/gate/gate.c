@@ -37,6 +37,7 @@
 #include "replication/logicalworker.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
+#include "slots/slots.h"
 #include "storage/proc.h"
 #include "tcop/utility.h"
 
@@ -426,7 +427,8 @@ pgraft_gate_init(PgraftGate *gate)
 	pg_atomic_init_u32(&gate->caller_pid, 0);
 	pg_atomic_init_u64(&gate->caller_until_ms, 0);
 	ConditionVariableInit(&gate->renewed);
-	pgraft_standbys_init(&gate->standbys, &gate->copies);
+	pgraft_standbys_init(&gate->standbys);
+	pgraft_slots_init(&gate->standbys, &gate->copies);
 }
 
 /*

@@ -83,7 +83,7 @@ pgraft_may_show_unconfirmed(void)
 /* Among the options of a read replica that asks a standby for WAL; the primary's PORT:HOST follows. */
 #define PGRAFT_FED_OPTION "-c pgraft_member.fed="
 
-extern void pgraft_standbys_init(PgraftStandbys *standbys, PgraftCopies *copies);
+extern void pgraft_standbys_init(PgraftStandbys *standbys);
 extern bool pgraft_admit_copy(const struct Port *port);
 extern void pgraft_admit_standby(const char *application_name, const char *options);
 extern void pgraft_set_tokens(const PgraftOrder *order);

@@ -37,14 +37,13 @@
 #define COPY_DELAY_MS 20000
 
 void
-pgraft_standbys_init(PgraftStandbys *standbys, PgraftCopies *copies)
+pgraft_standbys_init(PgraftStandbys *standbys)
 {
 	pg_atomic_init_u64(&standbys->quorum, 0);
 	SpinLockInit(&standbys->lock);
 	ConditionVariableInit(&standbys->confirmed);
 	pg_atomic_init_u32(&standbys->is_awaited, 0);
 	pg_atomic_init_u64(&standbys->first_copier_ms, 0);
-	pgraft_slots_init(standbys, copies);
 }
 
 /* The place of a member, which may be given one; -1 = it has none. */

@@ -8,7 +8,6 @@
  */
 #include "replication/replication.h"
 
-#include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "catalog/pg_control.h"
@@ -68,25 +67,13 @@ pgraft_find_oldest_wal(void)
 	return oldest * wal_segment_size;
 }
 
-/*
- * From where a primary has all WAL of its history.  Older files may be there, too: those that
- * have waited for the archiver during a rewind or a copy, and those of abandoned timelines.
- */
+/* From where a primary has all WAL of its history. */
 XLogRecPtr
 pgraft_find_unbroken_wal(void)
 {
-	List	   *history = readTimeLineHistory(pgraft_timeline());
 	XLogSegNo	oldest = (pgraft_flushed_lsn() - 1) / wal_segment_size;
-	char		path[MAXPGPATH];
 
-	for (; oldest > 1; oldest--)
-	{
-		TimeLineID	timeline = tliOfPointInHistory(oldest * wal_segment_size - 1, history);
-
-		XLogFilePath(path, timeline, oldest - 1, wal_segment_size);
-		if (!pgraft_has_file(path))
-			break;
-	}
+	(void) pgraft_find_gap(pgraft_timeline(), &oldest, 1);
 	return oldest * wal_segment_size;
 }
 

@@ -184,6 +184,10 @@ extern int64 pgraft_now_ns(void);
 
 extern uint32 pgraft_checksum(const void *bytes, size_t size);
 
+/* ---- segments.c ---- */
+
+extern char *pgraft_find_gap(TimeLineID timeline, XLogSegNo *oldest, XLogSegNo wanted);
+
 /* ---- spawn.c ---- */
 
 extern int	pgraft_spawn(char *const arguments[], pid_t *child);

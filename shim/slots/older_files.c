@@ -14,10 +14,6 @@
  */
 #include "slots/slots.h"
 
-#include <unistd.h>
-
-#include "access/timeline.h"
-#include "access/xlog_internal.h"
 #include "utils/memutils.h"
 
 #define FIRST_PAUSE_MS 1000
@@ -26,8 +22,8 @@
 static BackgroundWorkerHandle *fetcher = NULL;
 
 /*
- * The name of the newest segment from there on that this standby lacks, or NULL.  Older files may
- * be there, of other timelines too.  Also in the process that fetches.
+ * The name of the newest segment from there on that this standby lacks, or NULL.  Also in the
+ * process that fetches.
  */
 char *
 pgraft_find_missing_segment(XLogRecPtr from)
@@ -35,22 +31,10 @@ pgraft_find_missing_segment(XLogRecPtr from)
 	static XLogSegNo unbroken = 0;
 	TimeLineID	timeline;
 	XLogRecPtr	replayed = GetXLogReplayRecPtr(&timeline);
-	List	   *history = NIL;
 
 	if (unbroken == 0)
 		unbroken = replayed / wal_segment_size;
-	for (; unbroken > from / wal_segment_size; unbroken--)
-	{
-		char		name[MAXFNAMELEN];
-
-		if (history == NIL)
-			history = readTimeLineHistory(timeline);
-		XLogFileName(name, tliOfPointInHistory(unbroken * wal_segment_size - 1, history), unbroken - 1,
-					 wal_segment_size);
-		if (access(psprintf(XLOGDIR "/%s", name), F_OK) != 0)
-			return pstrdup(name);
-	}
-	return NULL;
+	return pgraft_find_gap(timeline, &unbroken, from / wal_segment_size);
 }
 
 PgraftOlderFiles
