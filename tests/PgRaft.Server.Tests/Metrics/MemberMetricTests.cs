@@ -28,13 +28,22 @@ public class MemberMetricTests
         int leader = await cluster.WaitForLeaderAsync();
         int[] others = [.. cluster.Running().Where(id => id != leader)];
 
-        // Nothing is on its way when the measurement begins.
-        await Scrape.PutAsync(cluster, leader, 1);
-        await Eventually.GetAsync(
-            () => Scrape.OfAsync(cluster, leader),
-            s => others.All(id => s[Scrape.Peer("lag_entries", id)] == 0), "the others have all");
+        // Nothing is on its way when a put begins, so the times of a member do not overlap.
+        async Task PutEverywhereAsync()
+        {
+            await Scrape.PutAsync(cluster, leader, 1);
+            await Eventually.GetAsync(
+                () => Scrape.OfAsync(cluster, leader),
+                s => others.All(id => s[Scrape.Peer("lag_entries", id)] == 0), "all have it");
+        }
+
+        await PutEverywhereAsync();
         var putting = await Scrape.BeginAsync(cluster, leader);
-        await Scrape.PutAsync(cluster, leader, puts);
+        for (int put = 0; put < puts; put++)
+        {
+            await PutEverywhereAsync();
+        }
+
         await putting.EndAsync();
 
         putting.TookAtLeast("pgraft_proposal_duration_seconds", puts, 0.1);
@@ -42,11 +51,9 @@ public class MemberMetricTests
         double count = putting.Of("pgraft_replication_duration_seconds_count");
         Assert.InRange(count, puts, 2 * puts);
         Assert.Equal(0, putting.Of("pgraft_replication_duration_seconds_bucket{le=\"0.1\"}"));
-
-        // The times of the slower member overlap: the next put does not wait for it.
         Assert.InRange(
             putting.Of("pgraft_replication_duration_seconds_sum"), count * roundTrip,
-            count * putting.Seconds);
+            2 * putting.Seconds);
         foreach (int id in others)
         {
             string sample = Scrape.Peer("round_trip_seconds", id);
