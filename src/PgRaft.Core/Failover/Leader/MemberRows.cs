@@ -87,16 +87,23 @@ public static class MemberRows
                 : report.IsRestored ? Restored
                 : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
                 : report.StalledMs > StalledMs ? "its disk is stalled"
-                : reports.KeepsSlots(nodeId)
-                    && reports.MissingSlotsOf(state, report) is > 0 and int missing
-                    ? $"it {LacksSlots(missing)}"
-                : report.Problem ?? report.Settings.Problem
-                    ?? reports.WhyUnreachable(state, nodeId, nowMs)
-                    ?? report.Checks?.FirstOrDefault(c => c is { Times: > 1, Finding: not null })
-                        ?.Finding));
+                : LesserTroubleOf(reports, state, report, nowMs)));
 
     internal static string LacksSlots(int count) =>
         $"lacks {Words.Count(count, "replication slot")} of the primary; its log says why";
+
+    // Missing slots can last, and another problem can be their cause: both are told.
+    private static string? LesserTroubleOf(
+        MemberReports reports, FailoverState state, DatabaseReport report, long nowMs)
+    {
+        string? problem = report.Problem ?? report.Settings.Problem
+            ?? reports.WhyUnreachable(state, report.NodeId, nowMs)
+            ?? report.Checks?.FirstOrDefault(c => c is { Times: > 1, Finding: not null })?.Finding;
+        int missing = reports.KeepsSlots(report.NodeId) ? reports.MissingSlotsOf(state, report) : 0;
+        return missing <= 0 ? problem
+            : problem is null ? $"it {LacksSlots(missing)}"
+            : $"it {LacksSlots(missing)}; {problem}";
+    }
 
     // The primary is there, and it has confirmed nothing for a while.
     private static bool IsWithoutWal(MemberReports reports, FailoverState state, int nodeId) =>

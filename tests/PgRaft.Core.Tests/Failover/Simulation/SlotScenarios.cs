@@ -76,15 +76,43 @@ public sealed class SlotScenarios
     {
         var cluster = Start(SyncMode.Sync, Lacking);
         cluster[3].Server.Slots = Lacking;
-        cluster.Order(o => o.BeginRestart(
-            isForAll: true,
-            new ClusterView(cluster.State, cluster.Ids, DataVersions.Newest, cluster.Clock.NowMs)));
+        BeginRestart(cluster, isForAll: true);
 
         cluster.Run(60_000);
         Assert.Equal((1, true), (cluster.State!.Primary, cluster.State.Restart!.IsRunning));
 
         cluster[3].Server.Slots = All;
         cluster.Until("it takes over", () => cluster.State!.Primary == 3);
+    }
+
+    [Fact]
+    public void A_standby_without_the_slots_is_not_restarted_for_its_promotion()
+    {
+        var cluster = Start(SyncMode.Sync, All);
+        cluster.Order(o => o.SetConfig("max_connections", "50"));
+        cluster.Run(3000);
+        cluster[2].Server.Slots = cluster[3].Server.Slots = Lacking;
+        BeginRestart(cluster, isForAll: false);
+
+        cluster.Run(60_000);
+        Assert.All(cluster.Nodes, n => Assert.Equal(100, n.Server.Settings.Running));
+
+        cluster[3].Server.Slots = All;
+        cluster.Until("it takes over", () => cluster.State!.Primary == 3);
+    }
+
+    [Fact]
+    public void Missing_slots_do_not_hide_another_problem()
+    {
+        var cluster = Start(SyncMode.Sync, Lacking);
+        cluster.Order(o => o.SetConfig("max_connections", $"{FakeSettings.TooMany}"));
+        cluster.Run(3000);
+
+        cluster[2].Kill();
+        cluster[2].Start();
+        cluster.Run(10_000);
+
+        Assert.Matches("lacks 1 replication slot.*it does not start", cluster.Row(2).Note);
     }
 
     [Fact]
@@ -115,6 +143,11 @@ public sealed class SlotScenarios
     [Fact]
     public void A_slot_that_a_standby_has_not_reported_yet_changes_no_quorum() =>
         Assert.Equal([2, 3], Start(SyncMode.Sync, new(Kept: 1)).State!.Quorums[^1].Standbys);
+
+    private static void BeginRestart(SimulatedCluster cluster, bool isForAll) =>
+        cluster.Order(o => o.BeginRestart(
+            isForAll,
+            new ClusterView(cluster.State, cluster.Ids, DataVersions.Newest, cluster.Clock.NowMs)));
 
     // But for its slots, node 2 would be the next primary.
     private static SimulatedCluster Start(SyncMode mode, SlotCount ofSecond)
