@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			18u
+#define PGRAFT_ABI_VERSION			19u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -337,6 +337,7 @@ typedef struct PgraftDatabase
 	int32_t		role;			/* PgraftServerRole */
 	int32_t		timeline;		/* that its WAL ends on */
 	int32_t		is_receiving;	/* 0 or 1: it may still get WAL */
+	int32_t		is_connecting;	/* 0 or 1: but has no connection yet */
 	int32_t		has_checkpoint; /* 0 or 1: of a primary, on this timeline */
 	int32_t		committing;		/* transactions between the gate's two looks */
 	int32_t		sessions;		/* of clients */

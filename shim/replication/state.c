@@ -157,6 +157,7 @@ look_at_standby(PgraftDatabase *seen)
 
 	/* In this order, so that the position is at least the one that it says is the last. */
 	seen->is_receiving = WalRcvRunning();
+	seen->is_connecting = seen->is_receiving && !WalRcv->ready_to_display;
 	received = GetWalRcvFlushRecPtr(NULL, &received_on);
 	has_all = has_replayed_all();
 	pg_read_barrier();

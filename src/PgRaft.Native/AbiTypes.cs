@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 18;
+    public const uint Version = 19;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -120,6 +120,7 @@ internal unsafe struct PgraftDatabase
     public int Role;
     public int Timeline;
     public int IsReceiving;
+    public int IsConnecting;
     public int HasCheckpoint;
     public int Committing;
     public int Sessions;

@@ -194,6 +194,7 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             RoleEpoch = seen->RoleEpoch,
             RoleUpstream = seen->RoleUpstream,
             IsReceiving = seen->IsReceiving != 0,
+            IsConnecting = seen->IsConnecting != 0,
             HasCheckpoint = seen->HasCheckpoint != 0,
             Committing = seen->Committing,
             Sessions = seen->Sessions,

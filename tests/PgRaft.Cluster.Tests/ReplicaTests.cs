@@ -7,13 +7,13 @@ using Npgsql;
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
+using static PgRaft.Cluster.Tests.Support.Conditions;
+
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
 public sealed class ReplicaTests : ServerTest
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
-
     private readonly Dictionary<int, int> _httpPorts = [];
 
     [Fact]
@@ -111,6 +111,36 @@ public sealed class ReplicaTests : ServerTest
         await UntilFollowsAsync(primary, 2, replica);
     }
 
+    // The primary is idle, so the replica lacks no WAL. Its report of the pause is later
+    // than the start of the connection that hangs.
+    [Fact]
+    public async Task One_whose_connection_hangs_is_not_shown_as_following()
+    {
+        const string Row = "FROM pgraft.cluster WHERE node_id = 2";
+        var cluster = await ManagedCluster.StartAsync(1);
+        Keep(cluster.Servers);
+        var primary = cluster.Servers[1];
+        var replica = await AddAsync(cluster, primary, 2);
+        await UntilShownAsync(replica, 2);
+        await using var session = await primary.OpenAsync();
+        await using var endSender = new NpgsqlCommand(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_replication", session);
+        await primary.ExecuteAsync("ALTER SYSTEM SET pre_auth_delay = 60");
+        await primary.ExecuteAsync("SELECT pg_reload_conf()");
+        await Poll.UntilAsync("its new connection hangs", async () =>
+        {
+            await endSender.ExecuteNonQueryAsync(TestContext.Current.CancellationToken);
+            return await replica.ScalarAsync<bool>(
+                "SELECT count(*) = 1 FROM pg_stat_activity WHERE backend_type = 'walreceiver' "
+                + "AND wait_event ~ 'Connect' AND backend_start < now() - interval '0.5 s'");
+        });
+
+        await replica.ExecuteAsync("SELECT pg_wal_replay_pause()");
+        await UntilAsync(replica, $"note ~ 'paused' {Row}");
+
+        Assert.True(await replica.ScalarAsync<bool>($"SELECT lag IS NULL {Row}"));
+    }
+
     [Fact]
     [Trait("Category", "long")]
     public async Task Six_follow_within_ten_seconds_and_the_failover_is_no_slower()
@@ -166,10 +196,6 @@ public sealed class ReplicaTests : ServerTest
             "(SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_replication "
                 + "WHERE application_name !~ '^pgraft_4_')");
     }
-
-    private static Task UntilAsync(TestServer server, string condition) => Poll.UntilAsync(
-        $"on node {server.NodeId}: {condition}",
-        () => server.ScalarAsync<bool>($"SELECT {condition}"), Patience);
 
     private static Task UntilShownAsync(TestServer server, int id) => UntilAsync(
         server,

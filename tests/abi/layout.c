@@ -282,6 +282,7 @@ print_database(void)
 	FIELD(PgraftDatabase, role);
 	FIELD(PgraftDatabase, timeline);
 	FIELD(PgraftDatabase, is_receiving);
+	FIELD(PgraftDatabase, is_connecting);
 	FIELD(PgraftDatabase, has_checkpoint);
 	FIELD(PgraftDatabase, committing);
 	FIELD(PgraftDatabase, sessions);

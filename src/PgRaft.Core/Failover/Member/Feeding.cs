@@ -24,7 +24,7 @@ internal sealed class Feeding
 
     /// <summary>Whether it is connected, and has lately had all WAL or more than before.</summary>
     public bool GetsWal(ServerState server, long nowMs) =>
-        server.IsReceiving && nowMs - _keptUpMs <= StuckMs;
+        server is { IsReceiving: true, IsConnecting: false } && nowMs - _keptUpMs <= StuckMs;
 
     /// <summary>The role of a replica that may follow the primary with another.</summary>
     public RoleSettings RoleOf(in Turn turn, RoleSettings direct, string? zone)

@@ -70,6 +70,9 @@ public sealed record ServerState
     /// <summary>Whether a standby may still get WAL.</summary>
     public bool IsReceiving { get; init; }
 
+    /// <summary>Whether it may, but has no connection yet.</summary>
+    public bool IsConnecting { get; init; }
+
     /// <summary>Whether a primary has had a checkpoint on its timeline: pg_rewind goes by that.
     /// </summary>
     public bool HasCheckpoint { get; init; }
