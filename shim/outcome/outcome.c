@@ -67,6 +67,7 @@ look_up(uint64 full_xid)
 	return outcome;
 }
 
+/* Newest first.  A later timeline can end before an earlier one, if the promoted server never reached it. */
 static bool
 is_on_timelines(const PgraftToken *token, List *history)
 {
@@ -76,9 +77,10 @@ is_on_timelines(const PgraftToken *token, List *history)
 	{
 		TimeLineHistoryEntry *entry = lfirst(cell);
 
+		if (!XLogRecPtrIsInvalid(entry->end) && token->lsn > entry->end)
+			return false;
 		if (entry->tli == token->timeline)
-			return entry->begin == token->timeline_start &&
-				(XLogRecPtrIsInvalid(entry->end) || token->lsn <= entry->end);
+			return entry->begin == token->timeline_start;
 	}
 	return false;
 }
@@ -138,7 +140,7 @@ judge(const PgraftToken *token, const PgraftPosition *primary, XLogRecPtr reache
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("pgraft: this commit token is of an epoch that this cluster has not reached"),
 				 errdetail("It is of a copy of this cluster, or of the time before a restore.")));
-	history = readTimeLineHistory(primary->timeline);
+	history = pgraft_require_history(primary->timeline, token->timeline);
 	if (!is_on_timelines(token, history))
 		return ROLLED_BACK;
 	if (token->lsn > reached)

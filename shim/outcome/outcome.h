@@ -25,6 +25,7 @@ typedef struct PgraftToken
 
 extern void pgraft_parse_token(const char *text, PgraftToken *token);
 extern bool pgraft_read_token_mark(XLogRecPtr lsn, TimeLineID file_timeline, uint64 *mark);
+extern List *pgraft_require_history(TimeLineID timeline, uint64 oldest_needed);
 extern void pgraft_require_managed(const char *function);
 
 #endif							/* PGRAFT_OUTCOME_H */

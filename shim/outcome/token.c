@@ -136,6 +136,25 @@ write_record(void)
 	return end;
 }
 
+/*
+ * The history of a timeline, which must tell where the oldest one that matters began.  PostgreSQL
+ * takes a missing file for a timeline without ancestors, and hands that down at a promotion.
+ */
+List *
+pgraft_require_history(TimeLineID timeline, uint64 oldest_needed)
+{
+	List	   *history = readTimeLineHistory(timeline);
+	TimeLineID	oldest = ((TimeLineHistoryEntry *) llast(history))->tli;
+
+	if (oldest > 1 && oldest >= oldest_needed)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("pgraft: file \"" XLOGDIR "/%08X.history\" is missing or incomplete", timeline),
+				 errdetail("Commit tokens need to know where timeline %u began.", oldest),
+				 errhint("Copy the file from another server or from the archive.")));
+	return history;
+}
+
 /* A primary keeps its timeline for as long as a session lasts. */
 static XLogRecPtr
 start_of_timeline(void)
@@ -144,7 +163,7 @@ start_of_timeline(void)
 	static XLogRecPtr start;
 
 	if (!is_known)
-		start = ((TimeLineHistoryEntry *) linitial(readTimeLineHistory(pgraft_timeline())))->begin;
+		start = ((TimeLineHistoryEntry *) linitial(pgraft_require_history(pgraft_timeline(), pgraft_timeline())))->begin;
 	is_known = true;
 	return start;
 }

@@ -98,6 +98,9 @@ public sealed class CommitOutcomeTests : ServerTest
                 "SELECT pg_xact_status($1::xid8)", $"{Field(tokens[^1], Xid)}"));
             await AssertOutcomesAsync(cluster, [.. known]);
         }
+
+        var standby = cluster.Servers.Servers.First(s => s != primary);
+        await AssertOddHistoriesAsync(standby, known[0].Token, known[1 + LostCommits.Groups].Token);
     }
 
     // The snapshot has all that the standbys have, so the primary goes on, on its timeline.
@@ -132,10 +135,7 @@ public sealed class CommitOutcomeTests : ServerTest
         await AssertOutcomesAsync(cluster, (kept, Committed));
         foreach (var server in cluster.Servers.Servers)
         {
-            await using var asker = await Wire.OpenAsync(server, "");
-            Assert.Matches("^55000", await Poll.UntilAsync(
-                "an answer", () => asker.AskAsync($"SELECT pgraft_commit_outcome('{lost}')"),
-                answer => answer != "unknown"));
+            await AssertCannotTellAsync(server, lost);
         }
     }
 
@@ -144,6 +144,30 @@ public sealed class CommitOutcomeTests : ServerTest
         Poll.UntilAsync(
             "the outcome is known", () => session.ScalarAsync<string>(Ask, token),
             outcome => outcome != "unknown", LostCommits.Patience);
+
+    // A standby that is promoted before a fork that it has heard of names both, the later first.
+    // And PostgreSQL takes a missing file for a timeline without ancestors.
+    private static async Task AssertOddHistoriesAsync(TestServer standby, string kept, string lost)
+    {
+        string file = Directory.GetFiles($"{standby.DataDirectory}/pg_wal", "*.history").Max()!;
+        string fork = (await File.ReadAllTextAsync(file)).Split('\t')[1];
+        await using var frozen = await Freezer.ProcessesAsync(standby.WorkerPid);
+        await using var session = await standby.OpenAsync();
+
+        await File.WriteAllTextAsync(file, $"1\t1/0\n2\t{fork}\n");
+        Assert.Equal(RolledBack, await FinalAsync(session, lost));
+
+        File.Delete(file);
+        await AssertCannotTellAsync(standby, kept);
+    }
+
+    private static async Task AssertCannotTellAsync(TestServer server, string token)
+    {
+        await using var asker = await Wire.OpenAsync(server, "");
+        Assert.Matches("^55000", await Poll.UntilAsync(
+            "an answer", () => asker.AskAsync($"SELECT pgraft_commit_outcome('{token}')"),
+            answer => answer != "unknown"));
+    }
 
     // As later checkpoints would.
     private static async Task RemoveWalAsync(ManagedCluster cluster, TestServer primary)
