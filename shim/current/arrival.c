@@ -9,6 +9,9 @@
  * after some messages its next step is to read.  There the session waits for its client by
  * itself (idle.c), and catches up.
  *
+ * A client may prepare a statement with Flush and no Sync, as asyncpg does, and use it much
+ * later.  PostgreSQL would keep that transaction.  It has run nothing, so it is replaced.
+ *
  * GSSAPI encryption has a buffer that cannot be looked into.  There only a transaction that
  * starts with BEGIN catches up.
  *
@@ -28,9 +31,15 @@
 /* Query, Parse, Bind, Describe, Execute and FunctionCall begin a transaction. */
 #define BEGINNINGS "QPBDEF"
 
+/* Parse and Describe run nothing; these are their answers, and that of Close. */
+#define PREPARATIONS "PD"
+#define PREPARED "1tTn3"
+
 static const PQcommMethods *next_methods;
 
 static bool reads_after_flush = false;
+static bool flushes_notice = false;
+static bool has_only_prepared = false;
 static PgraftSequel sequel = PGRAFT_SEQUEL_NONE;
 
 void
@@ -39,15 +48,12 @@ pgraft_expect(PgraftSequel next)
 	sequel = next;
 }
 
-/* Only where PostgreSQL would wait for the client next. */
 static void
-before_reading(void)
+await_transaction(void)
 {
 	uint64		question;
 	int			type;
 
-	if (IsTransactionOrTransactionBlock())
-		return;
 	pgraft_forget_catching_up();
 	if (!pgraft_needs_catching_up() || pgraft_has_hidden_input())
 		return;
@@ -58,6 +64,30 @@ before_reading(void)
 	if (get_timeout_active(IDLE_SESSION_TIMEOUT))
 		disable_timeout(IDLE_SESSION_TIMEOUT, false);
 	pgraft_catch_up(question);
+
+	/* One that was cancelled or has failed stays, for its error. */
+	has_only_prepared = strchr(PREPARATIONS, type) != NULL && pgraft_find_refusal() == NULL;
+}
+
+/* Only where PostgreSQL would wait for the client next. */
+static void
+before_reading(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (!IsTransactionOrTransactionBlock())
+		await_transaction();
+	else if (has_only_prepared)
+	{
+		/* PostgreSQL's loop counts on a transaction, and starts the timer again. */
+		disable_timeout(STATEMENT_TIMEOUT, false);
+		CommitTransactionCommand();
+		MemoryContextSwitchTo(caller);
+		await_transaction();
+		SetCurrentStatementStartTimestamp();
+		StartTransactionCommand();
+		MemoryContextSwitchTo(caller);
+	}
 }
 
 /* After SET, BEGIN or COMMIT AND CHAIN a transaction runs, and has no snapshot yet. */
@@ -129,7 +159,12 @@ put_message(char type, const char *body, size_t length)
 		next_methods->putmessage(type, body, length);
 	PgraftSequel next = sequel;
 
-	reads_after_flush = type == PGRAFT_READY_FOR_QUERY;
+	/* A notice can come at any time, with a flush of its own. */
+	flushes_notice = type == PGRAFT_NOTICE_RESPONSE;
+	if (flushes_notice)
+		return status;
+	has_only_prepared = has_only_prepared && strchr(PREPARED, type) != NULL;
+	reads_after_flush = type == PGRAFT_READY_FOR_QUERY || has_only_prepared;
 	if (type == PGRAFT_COMMAND_COMPLETE || type == PGRAFT_ERROR_RESPONSE)
 		sequel = PGRAFT_SEQUEL_NONE;
 	if (status == 0 && type == PGRAFT_COMMAND_COMPLETE)
@@ -143,9 +178,10 @@ static int
 flush(void)
 {
 	int			status = next_methods->flush();
-	bool		reads_next = reads_after_flush;
+	bool		reads_next = reads_after_flush && !flushes_notice;
 
-	reads_after_flush = false;
+	reads_after_flush &= flushes_notice;
+	flushes_notice = false;
 	if (status == 0 && reads_next)
 		before_reading();
 	return status;

@@ -9,6 +9,7 @@ public sealed class CurrentReadsTests : ServerTest
 {
     private const string Patient = "-c pgraft.request_timeout=80s";
     private const string Current = $"{Patient} -c pgraft.read_consistency=current";
+    private const string Repeatable = @"-c default_transaction_isolation=repeatable\ read";
     private const string Set = "SET pgraft.read_consistency = current";
     private const string Read = "SELECT v FROM t";
     private const string Gate = "pg_advisory_xact_lock_shared(1)";
@@ -48,6 +49,7 @@ public sealed class CurrentReadsTests : ServerTest
         var (primary, standby, _) = await StartAsync();
         Assert.Equal(0, await AskersAsync(primary));
         var reads = await PrepareReadsAsync(standby);
+        reads.AddRange(await PrepareWithoutSyncAsync(standby));
         var gate = await OpenAsync(standby, "", "SELECT pg_advisory_lock(1)");
         List<Task<string>> answers = [];
         foreach (byte[] messages in Sequels)
@@ -301,7 +303,6 @@ public sealed class CurrentReadsTests : ServerTest
             await AddAsync(Current, Wire.Query(sql));
         }
 
-        const string Repeatable = @"-c default_transaction_isolation=repeatable\ read";
         byte[] lone = [.. Wire.Extended(Read), .. Wire.Sync];
         await AddAsync($"{Current} {Repeatable}", lone);
         await AddAsync(Current, lone, [.. Wire.Close, .. Wire.Flush], until: '3');
@@ -313,6 +314,28 @@ public sealed class CurrentReadsTests : ServerTest
         await AddAsync(Patient, [.. Wire.Extended(Set), .. lone], Wire.Query("BEGIN"));
         await AddAsync(Patient, lone, Wire.Query(
             "SELECT set_config('pgraft.read_consistency', 'current', false)"));
+        return reads;
+    }
+
+    // As asyncpg does. PostgreSQL alone would keep that transaction, its lock and its snapshot.
+    private async Task<List<Func<Task<string>>>> PrepareWithoutSyncAsync(TestServer standby)
+    {
+        const string Notices = "-c log_duration=on -c client_min_messages=log";
+        byte[] execute = [.. Wire.Execute("p"), .. Wire.Sync];
+        (byte[] After, char Answer, byte[] Next)[] ways =
+        [
+            (Wire.Describe("p"), 'T', execute), ([], '1', Wire.Query($"BEGIN; {Read}")),
+            ([.. Wire.Flush, .. Wire.Close], '3', execute),
+            ([.. Wire.Parse("BEGIN", ""), .. Wire.Describe("")], 'n', execute),
+        ];
+        List<Func<Task<string>>> reads = [];
+        foreach (var (after, answer, next) in ways)
+        {
+            var wire = await OpenAsync(standby, $"{Current} {Repeatable} {Notices}");
+            await wire.AskAsync([.. Wire.Parse(Read, "p"), .. after, .. Wire.Flush], answer);
+            reads.Add(() => wire.AskAsync(next, until: 'D'));
+        }
+
         return reads;
     }
 
@@ -332,10 +355,15 @@ public sealed class CurrentReadsTests : ServerTest
 
         await PauseAsync(standby);
         await primary.ExecuteAsync("CREATE TABLE later AS SELECT 'later'");
-        var cancelled = reader.AskAsync("SET LOCAL pgraft.request_timeout = 100; TABLE t");
-        await UntilWaitingAsync(standby, 1);
-        await standby.ExecuteAsync($"SELECT pg_cancel_backend({reader.Pid})");
-        Assert.Equal("57014", await cancelled);
+        foreach (byte[] read in (byte[][])[
+            Wire.Query("SET LOCAL pgraft.request_timeout = 100; TABLE t"),
+            [.. Wire.Parse(Read, ""), .. Wire.Flush, .. Wire.Execute(""), .. Wire.Sync]])
+        {
+            var cancelled = reader.AskAsync(read);
+            await UntilWaitingAsync(standby, 1);
+            await standby.ExecuteAsync($"SELECT pg_cancel_backend({reader.Pid})");
+            Assert.Equal("57014", await cancelled);
+        }
 
         var hasty = await OpenAsync(standby, $"{Current} -c pgraft.request_timeout=100");
         int function = await standby.ScalarAsync<int>("SELECT 'pg_backend_pid'::regproc::int");
@@ -366,6 +394,17 @@ public sealed class CurrentReadsTests : ServerTest
         await primary.ExecuteAsync("CREATE DATABASE dropped");
         await primary.ExecuteAsync("DROP DATABASE dropped");
         Assert.Equal("new", await encrypted.AskAsync(Read));
+
+        // A Flush ends no transaction that has run something.
+        await encrypted.AskAsync(
+            [
+                .. Wire.Extended("SELECT set_config('my.own', 'kept', true)"),
+                .. Wire.Parse("SHOW my.own", "p"), .. Wire.Describe("p"), .. Wire.Flush,
+            ],
+            'T');
+        Assert.Equal("kept", await encrypted.AskAsync([.. Wire.Execute("p"), .. Wire.Sync]));
+        Assert.Equal("new", await encrypted.AskAsync(
+            [.. Wire.Parse(Read, ""), .. Wire.Query($"{Read} WHERE NOT pg_advisory_unlock(7)")]));
 
         var idle = await OpenAsync(standby, Current, "SET idle_session_timeout = 100");
         Assert.Equal("57P05", await idle.ReadAsync('E'));

@@ -49,6 +49,8 @@ internal sealed class Wire(Stream requests, Stream answers) : IAsyncDisposable
     public static byte[] Parse(string sql, string name) =>
         Message('P', [.. Text(name), .. Text(sql), 0, 0]);
 
+    public static byte[] Describe(string name) => Message('D', Text($"S{name}"));
+
     public static byte[] Execute(string name) =>
     [
         .. Message('B', [0, .. Text(name), 0, 0, 0, 0, 0, 0]),
