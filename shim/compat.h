@@ -132,6 +132,13 @@ pgraft_create_slot(const char *name)
 /* Since 16 replay invalidates a logical slot whose rows it removes. */
 #define PGRAFT_REPLAY_CHECKS_SLOTS (PG_VERSION_NUM >= 160000)
 
+/* In 14 only client programs can look for the start of a record. */
+#if PG_VERSION_NUM >= 150000
+#define pgraft_find_next_record(reader, from) XLogFindNextRecord(reader, from)
+#else
+#define pgraft_find_next_record(reader, from) ((void) (from), InvalidXLogRecPtr)
+#endif
+
 /* Since 15 the functions that decode WAL records are in a table that can be changed. */
 #define PGRAFT_HAS_DECODER_TABLE (PG_VERSION_NUM >= 150000)
 

@@ -3,7 +3,8 @@
  *	  Prepares the copies of slots for a standby's start.
  *
  * Their marks say how much WAL it has.  More may come from the archive, which a copy may not
- * fit (slots/files.c), and after a crash the WAL receiver has not said where its stream ended.
+ * fit (slots/unstreamed.c), and after a crash the WAL receiver has not said where its stream
+ * ended.
  *
  * Threading: the postmaster, while it has no children.
  *
@@ -19,7 +20,7 @@
 
 /* On the newest timeline of which pg_wal has a record. */
 static XLogRecPtr
-find_end(void)
+find_end(TimeLineID *timeline)
 {
 	bool		is_crc_right;
 	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
@@ -37,10 +38,12 @@ find_end(void)
 		TimeLineHistoryEntry *entry = lfirst(cell);
 		XLogRecPtr	end;
 
+		*timeline = entry->tli;
 		if (entry->tli > reached && entry->begin >= known &&
 			(end = pgraft_find_end_of_wal(entry->begin, entry->tli)) > entry->begin)
 			return end;
 	}
+	*timeline = reached;
 	return pgraft_find_end_of_wal(known, reached);
 }
 

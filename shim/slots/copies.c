@@ -56,8 +56,9 @@ refuse_message(void)
 }
 
 static XLogRecPtr
-end_of_stream(void)
+end_of_stream(TimeLineID *timeline)
 {
+	*timeline = head.timeline;
 	return streamed_lsn;
 }
 
@@ -111,10 +112,8 @@ take_message(const char *message, size_t size)
 		at += sizeof(*entry) + entry->snapshot_bytes;
 		size -= sizeof(*entry) + entry->snapshot_bytes;
 
-		/* With hot_standby_feedback these would come back to the primary. */
+		/* With hot_standby_feedback this would come back to the primary. */
 		entry->data.xmin = InvalidTransactionId;
-		if (!PGRAFT_IS_LOGICAL(&entry->data))
-			entry->data.catalog_xmin = InvalidTransactionId;
 		pgraft_set_synced_slot(&entry->data);
 	}
 }
@@ -144,8 +143,9 @@ is_stale(const ReplicationSlotPersistentData *data, const Original *original)
 	PgraftSlotMark mark;
 	bool		is_marked = pgraft_read_mark(NameStr(data->name), &mark);
 
+	/* Before 16 a logical one is left over, and replay removes its rows unnoticed. */
 	if (!pgraft_is_of_cluster(data, is_marked))
-		return false;
+		return !PGRAFT_REPLAY_CHECKS_SLOTS && head.is_managed && PGRAFT_IS_LOGICAL(data) && data->persistency == RS_PERSISTENT;
 	if (original != NULL)
 	{
 		const ReplicationSlotPersistentData *wanted = &original->entry.data;
@@ -262,19 +262,28 @@ write_snapshot(const Original *original)
 							  original->entry.snapshot_bytes);
 }
 
-/* It is ephemeral until it is whole, and keeps a restartpoint from removing its files. */
-static void
+/*
+ * It is ephemeral until it is whole, and keeps a restartpoint from removing its files.  False if
+ * one was faster.
+ */
+static bool
 create_copy(const Original *original)
 {
 	const ReplicationSlotPersistentData *wanted = &original->entry.data;
+	bool		has_files;
 
 	pgraft_create_ephemeral_slot(NameStr(wanted->name));
 	set_data(wanted);
-	write_snapshot(original);
 	pgraft_write_mark(NameStr(wanted->name), (PgraftSlotMark) {.fork_lsn = original->entry.fork_lsn});
-	ReplicationSlotPersist();
-	ReplicationSlotsComputeRequiredXmin(false);
+	has_files = !PGRAFT_IS_LOGICAL(wanted) || look_for_files(wanted) == PGRAFT_FILES_PRESENT;
+	if (has_files)
+	{
+		write_snapshot(original);
+		ReplicationSlotPersist();
+		ReplicationSlotsComputeRequiredXmin(false);
+	}
 	ReplicationSlotRelease();
+	return has_files;
 }
 
 static void
@@ -282,8 +291,7 @@ update_copy(const ReplicationSlotPersistentData *data, const Original *original)
 {
 	const ReplicationSlotPersistentData *wanted = &original->entry.data;
 
-	if (pgraft_is_same_slot(data, wanted, true) && data->xmin == wanted->xmin &&
-		data->catalog_xmin == wanted->catalog_xmin)
+	if (pgraft_is_same_slot(data, wanted, true) && data->xmin == wanted->xmin)
 		return;
 	pgraft_acquire_slot(NameStr(wanted->name));
 	if (data->restart_lsn != wanted->restart_lsn)
@@ -309,8 +317,8 @@ keep(const Original *original)
 	{
 		if ((obstacle = obstacle_to(&original->entry.data)) != NULL)
 			tell_obstacle(name, obstacle);
-		else
-			create_copy(original);
+		else if (!create_copy(original))
+			return false;
 		pgraft_list_slots(&here, false);
 		return obstacle == NULL;
 	}

@@ -7,9 +7,6 @@
  * Decoding begins at restart_lsn with a snapshot that PostgreSQL has saved there.  Without
  * that file it would build one from later WAL, and silently skip the transactions before.
  *
- * WAL from an archive comes without the slots, and may remove rows that a copy needs.  From 16
- * on a hot standby notices that.  Otherwise the mark says where the stream has ended.
- *
  * Threading: any process; a file is replaced as a whole.
  *
  * On failure: an error.
@@ -24,7 +21,8 @@
 
 #define MARK "pg_replslot/%s/pgraft"
 #define MARK_TEXT "timeline %u fork %X/%X\n"
-#define MARK_STREAMED "streamed %X/%X\n"
+#define MARK_STREAMED "streamed %X/%X on %u\n"
+#define MARK_CHECKED "checked\n"
 #define SNAPSHOT "pg_logical/snapshots/%X-%X.snap"
 
 PGRAFT_NORETURN static void
@@ -88,8 +86,10 @@ pgraft_read_mark(const char *slot, PgraftSlotMark *mark)
 		mark->fork_lsn = (uint64) high << 32 | low;
 	else
 		mark->timeline = 0;
-	if ((line = strchr(text.data, '\n')) != NULL && sscanf(line + 1, MARK_STREAMED, &high, &low) == 2)
+	if ((line = strchr(text.data, '\n')) != NULL &&
+		sscanf(line + 1, MARK_STREAMED, &high, &low, &mark->streamed_timeline) >= 2)
 		mark->streamed_lsn = (uint64) high << 32 | low;
+	mark->is_checked = strstr(text.data, MARK_CHECKED) != NULL;
 	return true;
 }
 
@@ -99,13 +99,14 @@ pgraft_write_mark(const char *slot, PgraftSlotMark mark)
 	char	   *text = psprintf(MARK_TEXT, mark.timeline, LSN_FORMAT_ARGS(mark.fork_lsn));
 
 	if (mark.streamed_lsn != 0)
-		text = psprintf("%s" MARK_STREAMED, text, LSN_FORMAT_ARGS(mark.streamed_lsn));
+		text = psprintf("%s" MARK_STREAMED "%s", text, LSN_FORMAT_ARGS(mark.streamed_lsn),
+						mark.streamed_timeline, mark.is_checked ? MARK_CHECKED : "");
 	replace_file(psprintf(MARK, slot), text, strlen(text));
 	pg_atomic_fetch_add_u32(&pgraft_shared()->gate.standbys.slot_marks, 1);
 }
 
-static List *
-list_marked(void)
+List *
+pgraft_list_marked(void)
 {
 	DIR		   *directory = AllocateDir("pg_replslot");
 	struct dirent *entry;
@@ -116,36 +117,6 @@ list_marked(void)
 			names = lappend(names, pstrdup(entry->d_name));
 	FreeDir(directory);
 	return names;
-}
-
-bool
-pgraft_fears_archive(void)
-{
-	return !(PGRAFT_REPLAY_CHECKS_SLOTS && EnableHotStandby) && wal_level >= WAL_LEVEL_LOGICAL &&
-		recoveryRestoreCommand != NULL && *recoveryRestoreCommand != '\0';
-}
-
-/*
- * Before a standby may turn to its archive: when its WAL receiver ends, and when it starts.
- * The end is only looked for if a mark lacks it.
- */
-void
-pgraft_mark_end_of_stream(XLogRecPtr (*find_end) (void))
-{
-	XLogRecPtr	end = InvalidXLogRecPtr;
-	ListCell   *cell;
-
-	foreach(cell, pgraft_fears_archive() ? list_marked() : NIL)
-	{
-		PgraftSlotMark mark;
-
-		if (!pgraft_read_mark(lfirst(cell), &mark) || mark.streamed_lsn != 0)
-			continue;
-		if (end == InvalidXLogRecPtr)
-			end = find_end();
-		mark.streamed_lsn = Max(end, 1);
-		pgraft_write_mark(lfirst(cell), mark);
-	}
 }
 
 /* Nothing for a new slot, which needs none. */
@@ -217,7 +188,7 @@ pgraft_discard_logical_copies(void)
 {
 	ListCell   *cell;
 
-	foreach(cell, list_marked())
+	foreach(cell, pgraft_list_marked())
 	{
 		char	   *path = psprintf("pg_replslot/%s", (char *) lfirst(cell));
 

@@ -129,7 +129,8 @@ pgraft_copy_slot_list(PgraftSlotList *to, const PgraftSlotList *from)
 
 /*
  * Progress is what a copy may lag in: its consumer then gets something twice, as after a
- * crash.  The rows that a replica's queries need are no concern of a copy.
+ * crash.  The rows that a replica's queries need are no concern of a copy; those that it
+ * decodes with are.
  */
 bool
 pgraft_is_same_slot(const ReplicationSlotPersistentData *a, const ReplicationSlotPersistentData *b,
@@ -139,7 +140,8 @@ pgraft_is_same_slot(const ReplicationSlotPersistentData *a, const ReplicationSlo
 
 	memcpy(&like_b, a, sizeof(like_b));
 	like_b.xmin = b->xmin;
-	if (!PGRAFT_IS_LOGICAL(a))
+	if (!with_progress && !PGRAFT_IS_LOGICAL(a) && TransactionIdIsValid(a->catalog_xmin) &&
+		TransactionIdFollows(b->catalog_xmin, a->catalog_xmin))
 		like_b.catalog_xmin = b->catalog_xmin;
 	if (!with_progress && PGRAFT_IS_LOGICAL(a))
 		like_b.confirmed_flush = b->confirmed_flush;
@@ -158,6 +160,19 @@ pgraft_are_same_slots(const PgraftSlotList *a, const PgraftSlotList *b, bool wit
 	return is_same;
 }
 
+/* Slots at the same position have one file. */
+static bool
+is_snapshot_needed(XLogRecPtr lsn)
+{
+	static PgraftSlotList list;
+
+	pgraft_list_slots(&list, false);
+	for (int i = 0; i < list.count; i++)
+		if (PGRAFT_IS_LOGICAL(&list.slots[i].data) && list.slots[i].data.restart_lsn == lsn)
+			return true;
+	return false;
+}
+
 /*
  * ReplicationSlotDrop() refuses a copy on a standby.  A snapshot beyond the end of this
  * server's WAL might be taken for one of another history.
@@ -170,6 +185,6 @@ pgraft_remove_slot(const ReplicationSlotPersistentData *data, XLogRecPtr end_of_
 	MyReplicationSlot->data.persistency = RS_EPHEMERAL;
 	SpinLockRelease(&MyReplicationSlot->mutex);
 	ReplicationSlotRelease();
-	if (PGRAFT_IS_LOGICAL(data) && data->restart_lsn >= end_of_wal)
+	if (PGRAFT_IS_LOGICAL(data) && data->restart_lsn >= end_of_wal && !is_snapshot_needed(data->restart_lsn))
 		pgraft_remove_snapshot(data->restart_lsn);
 }

@@ -25,18 +25,39 @@
 
 #define START_OVER "Drop the slot if it exists, create it, and copy the consumer's data again."
 
+/* The first that a copy has not heard of.  This server may have crossed some by the archive. */
+static XLogRecPtr
+first_fork(const List *history, PgraftSlotMark mark)
+{
+	XLogRecPtr	first = ((TimeLineHistoryEntry *) linitial(history))->begin;
+	ListCell   *cell;
+
+	foreach(cell, history)
+	{
+		TimeLineHistoryEntry *entry = lfirst(cell);
+
+		if (mark.streamed_timeline != 0 && entry->tli > mark.streamed_timeline)
+			first = Min(first, entry->begin);
+	}
+	return first;
+}
+
 static void
 take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLineID timeline)
 {
-	XLogRecPtr	fork_lsn = ((TimeLineHistoryEntry *) linitial(readTimeLineHistory(timeline)))->begin;
+	List	   *history = readTimeLineHistory(timeline);
+	XLogRecPtr	promoted_lsn = ((TimeLineHistoryEntry *) linitial(history))->begin;
+	XLogRecPtr	fork_lsn = first_fork(history, mark);
 	const char *loss = NULL;
+
+	mark.streamed_lsn = Min(mark.streamed_lsn, fork_lsn);
 
 	/* No copy, and used on this timeline already: it was without "failover" for a while. */
 	if (data->confirmed_flush > fork_lsn && mark.timeline != 0)
 		fork_lsn = mark.fork_lsn = InvalidXLogRecPtr;
 	else if (data->confirmed_flush > fork_lsn)
 		loss = "Its consumer has received WAL that the failover has lost.";
-	else if ((pgraft_fears_archive() || mark.streamed_lsn != 0) && fork_lsn > mark.streamed_lsn)
+	else if (pgraft_may_lack_rows(data, mark, promoted_lsn))
 		loss = "This server may have replayed WAL from the archive that removes rows which the slot needs.";
 	if (loss != NULL)
 	{

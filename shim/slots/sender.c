@@ -70,6 +70,7 @@ describe(StringInfo message, const PgraftSlotList *list, XLogRecPtr flushed)
 	head.entry_bytes = sizeof(PgraftSlotEntry);
 	head.count = list->count;
 	head.member_slots = list->member_slots;
+	head.timeline = pgraft_timeline();
 	head.flushed_lsn = flushed;
 	resetStringInfo(message);
 	appendBinaryStringInfo(message, (char *) &head, sizeof(head));

@@ -33,6 +33,7 @@ typedef struct PgraftSlotsHead
 	uint32		entry_bytes;	/* sizeof(PgraftSlotEntry) */
 	uint32		count;			/* of entries, each followed by its snapshot */
 	uint32		member_slots;	/* so many more a primary needs */
+	TimeLineID	timeline;		/* of the primary */
 	XLogRecPtr	flushed_lsn;	/* the slots fit at least the WAL up to here */
 	XLogRecPtr	mapping_lsn;	/* of the newest file in pg_logical/mappings; 0 = none */
 } PgraftSlotsHead;
@@ -82,18 +83,24 @@ typedef struct PgraftSlotMark
 	TimeLineID	timeline;		/* of this server as the primary; 0 = it is a copy */
 	XLogRecPtr	fork_lsn;		/* of a failover since its consumer last connected */
 	XLogRecPtr	streamed_lsn;	/* later WAL may be from an archive; 0 = none is */
+	TimeLineID	streamed_timeline;	/* the copy knows of no later fork; 0 = not known */
+	bool		is_checked;		/* its replay notices a vacuum of the slot's rows */
 } PgraftSlotMark;
 
 extern bool pgraft_read_mark(const char *slot, PgraftSlotMark *mark);
 extern void pgraft_write_mark(const char *slot, PgraftSlotMark mark);
-extern bool pgraft_fears_archive(void);
-extern void pgraft_mark_end_of_stream(XLogRecPtr (*find_end) (void));
+extern List *pgraft_list_marked(void);
 extern void pgraft_append_snapshot(StringInfo message, XLogRecPtr lsn);
 extern void pgraft_write_snapshot(XLogRecPtr lsn, const char *bytes, size_t size);
 extern void pgraft_remove_snapshot(XLogRecPtr lsn);
 extern XLogRecPtr pgraft_lsn_of_mapping(const char *name);
 extern XLogRecPtr pgraft_find_newest_mapping(void);
 extern void pgraft_discard_logical_copies(void);
+
+/* ---- unstreamed.c: WAL from an archive ---- */
+
+extern void pgraft_mark_end_of_stream(XLogRecPtr (*find_end) (TimeLineID *timeline));
+extern bool pgraft_may_lack_rows(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, XLogRecPtr fork_lsn);
 
 /* ---- older_files.c: those that a standby lacks ---- */
 

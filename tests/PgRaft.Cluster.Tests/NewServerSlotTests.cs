@@ -90,6 +90,52 @@ public sealed class NewServerSlotTests : ServerTest
         Assert.Equal("a[integer]:1", await next.ScalarAsync<string>(Changes));
     }
 
+    // As a primary of release 1.1 leaves it. Replay would remove its rows unnoticed.
+    [Fact]
+    public async Task Before_16_a_logical_slot_that_is_no_copy_is_removed_from_a_standby()
+    {
+        Assert.SkipWhen(await StandbyDecoding.ExistsAsync(), "it can be the standby's own");
+        var (cluster, primary) = await StartAsync();
+        var standby = cluster.Servers[2];
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        await UntilAsync(standby, "NOT active FROM pg_replication_slots WHERE slot_name = 'cdc'");
+        await standby.StopAsync();
+        File.Delete($"{standby.DataDirectory}/pg_replslot/cdc/pgraft");
+        await primary.ExecuteAsync("SELECT pg_drop_replication_slot('cdc')");
+
+        await standby.StartAsync();
+
+        await standby.WaitForLogAsync("slot \"cdc\" was removed");
+        await UntilAsync(standby, "count(*) = 0 FROM pg_replication_slots WHERE slot_name = 'cdc'");
+    }
+
+    // The golden mark stands for a copy that has got all WAL since timeline 1 from the archive.
+    [Fact]
+    public async Task A_copy_that_has_missed_a_fork_holds_its_consumer_to_that_fork()
+    {
+        static string MarkOf(TestServer s) => $"{s.DataDirectory}/pg_replslot/cdc/pgraft";
+        var (cluster, primary) = await StartAsync();
+        var standby = cluster.Servers[3];
+        standby.Settings["restore_command"] = "'false'";
+        await standby.ReloadAsync();
+        await Consumers.CreateSlotAsync(primary, "cdc");
+        foreach (int next in (int[])[2, 1])
+        {
+            await UntilAsync(standby, $"pgraft_switchover({next})");
+            await cluster.FollowedAsync(cluster.Servers[next], Patience);
+        }
+
+        await standby.StopAsync();
+        Assert.Matches(@"\nstreamed \S+ on 3\n", File.ReadAllText(MarkOf(standby)));
+        File.WriteAllText(MarkOf(primary), File.ReadAllText(
+            $"{TestRun.Top}/tests/PgRaft.Cluster.Tests/golden/slot_mark_streamed_v1.txt"));
+        await primary.ExecuteAsync("SELECT pg_create_physical_replication_slot('other')");
+
+        string history = File.ReadAllText($"{primary.DataDirectory}/pg_wal/00000003.history");
+        string first = $"timeline 3 fork {history.Split('\t')[1]}\n";
+        await Poll.UntilAsync(first, () => File.ReadAllText(MarkOf(primary)) == first);
+    }
+
     // One copy is enough, because the standby first votes with the data that it has.
     [Fact]
     public async Task A_power_failure_during_a_copy_leaves_the_primary_and_its_slots()

@@ -96,15 +96,10 @@ public sealed class SlotTests : ServerTest
     [Trait("Category", "slow")]
     public async Task Decoding_on_a_standby_waits_for_the_other_standbys_and_delays_no_shutdown()
     {
-        string version = await Command.RunPostgresAsync("postgres", "-V");
-        Assert.SkipWhen(version.Split(' ', '.')[2] is "14" or "15", "standbys decode from 16 on");
+        await StandbyDecoding.RequireAsync();
         var (cluster, primary) = await StartAsync("'strict', 2, '2 min'");
         var standby = cluster.Servers[2];
-        var creation = standby.ExecuteAsync(
-            "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')");
-        await Poll.UntilAsync("a slot", async () => await primary.ScalarAsync<bool>(
-            "SELECT pg_log_standby_snapshot() IS NOT NULL") && creation.IsCompleted);
-        await creation;
+        await StandbyDecoding.CreateSlotAsync(standby, primary);
         await Poll.UntilAsync("commits wait for both", () => primary.ScalarAsync<bool>(
             "SELECT current_setting('synchronous_standby_names') LIKE 'ANY 2%'"));
         async Task InsertForOneAsync(int number)
@@ -158,12 +153,15 @@ public sealed class SlotTests : ServerTest
     }
 
     // Decoding from the slot's position alone would wait for the open transaction, and skip it.
+    // The twin has the same snapshot, and is dropped while replay is behind.
     [Fact]
     [Trait("Category", "slow")]
     public async Task A_transaction_that_was_open_while_the_slot_moved_is_not_skipped()
     {
         var (cluster, primary) = await StartAsync("'sync'");
         await Consumers.CreateSlotAsync(primary, "cdc");
+        await Consumers.CreateSlotAsync(primary, "twin");
+        await cluster.Servers[2].ExecuteAsync("SELECT pg_wal_replay_pause()");
         await using var early = await primary.OpenAsync();
         await using var late = await primary.OpenAsync();
         await early.ExecuteAsync("BEGIN; INSERT INTO load VALUES (0, 1)");
@@ -175,8 +173,16 @@ public sealed class SlotTests : ServerTest
         {
             await primary.ExecuteAsync("CHECKPOINT");
             Assert.Equal("", await primary.ScalarAsync<string>(Changes));
+            await primary.ExecuteAsync("SELECT pg_logical_slot_get_changes('twin', NULL, NULL)");
         }
 
+        await Conditions.UntilAsync(
+            cluster.Servers[2],
+            "min(restart_lsn) = max(restart_lsn) AND min(restart_lsn) > pg_last_wal_replay_lsn() "
+                + "FROM pg_replication_slots");
+        await primary.ExecuteAsync("SELECT pg_drop_replication_slot('twin')");
+        await HaveSlotsAsync([cluster.Servers[2]], "cdc");
+        await cluster.Servers[2].ExecuteAsync("SELECT pg_wal_replay_resume()");
         await late.ExecuteAsync("COMMIT");
         await primary.ExecuteAsync("ALTER TABLE load ADD more int");
         await primary.ExecuteAsync("VACUUM");
@@ -247,29 +253,33 @@ public sealed class SlotTests : ServerTest
         Assert.Equal("1", await next.ScalarAsync<string>(Changes));
     }
 
-    // Before 16, replay does not notice that it removes rows which a copy needs.
+    // Replay notices the first from 16 on, and the second never. The later slot keeps what the
+    // vacuum itself leaves in the catalog, whose removal would be noticed.
+    [Theory]
+    [InlineData("VACUUM")]
+    [InlineData("VACUUM FULL")]
+    [Trait("Category", "slow")]
+    public async Task A_copy_that_missed_a_vacuum_in_the_archive_gives_an_error_and_no_changes(
+        string vacuum)
+    {
+        var next = await PromoteFromArchiveAsync(
+            streamed: "SELECT", "ALTER SCHEMA information_schema RENAME TO other",
+            "SELECT pg_drop_replication_slot('cdc')",
+            "SELECT pg_create_logical_replication_slot('later', 'pgoutput')",
+            $"{vacuum} pg_namespace");
+
+        Assert.Matches("42704|55000", (await next.ErrorOfAsync(Changes)).SqlState);
+    }
+
     [Fact]
     [Trait("Category", "slow")]
-    public async Task A_copy_that_missed_a_vacuum_in_the_archive_gives_an_error_and_no_changes()
+    public async Task From_16_on_a_copy_survives_harmless_WAL_from_the_archive()
     {
-        var (cluster, primary, archive) =
-            await StartWithArchiveAsync("'async', max_lag => 1000000000");
-        await using var frozen = await FreezeSendersAsync(primary, "[23]");
-        await InsertAsync(primary, 1);
-        await primary.ExecuteAsync("ALTER TABLE load RENAME number TO other");
-        await primary.ExecuteAsync("SELECT pg_drop_replication_slot('cdc')");
-        await primary.ExecuteAsync("VACUUM pg_attribute");
-        string last = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
-        await Poll.UntilAsync("archived", () => File.Exists(Path.Combine(archive, last)));
+        await StandbyDecoding.RequireAsync();
 
-        frozen.Abandon();
-        await primary.KillAsync();
-        var next = await cluster.PrimaryAsync(Rejoin);
+        var next = await PromoteFromArchiveAsync(streamed: "TRUNCATE load", "CREATE TABLE more ()");
 
-        Assert.Equal(1, await next.ScalarAsync<long>("SELECT count(*) FROM load"));
-        var refusal = await Assert.ThrowsAsync<Npgsql.PostgresException>(
-            () => next.ScalarAsync<string>(Changes));
-        Assert.Matches("42704|55000", refusal.SqlState);
+        Assert.Equal("1", await next.ScalarAsync<string>(Changes));
     }
 
     [Fact]
@@ -403,6 +413,30 @@ public sealed class SlotTests : ServerTest
         await Consumers.CreateSlotAsync(primary, "cdc");
         await HaveSlotsAsync(cluster.Servers.Servers, "cdc");
         return (cluster, primary, archive);
+    }
+
+    // The standbys get a row and the archived statements only from the archive.
+    private async Task<TestServer> PromoteFromArchiveAsync(
+        string streamed, params string[] archived)
+    {
+        var (cluster, primary, archive) =
+            await StartWithArchiveAsync("'async', max_lag => 1000000000");
+        await primary.ExecuteAsync(streamed);
+        await cluster.FollowedAsync(primary);
+        await using var frozen = await FreezeSendersAsync(primary, "[23]");
+        await InsertAsync(primary, 1);
+        foreach (string statement in archived)
+        {
+            await primary.ExecuteAsync(statement);
+        }
+
+        string last = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
+        await Poll.UntilAsync("archived", () => File.Exists(Path.Combine(archive, last)));
+        frozen.Abandon();
+        await primary.KillAsync();
+        var next = await cluster.PrimaryAsync(Rejoin);
+        Assert.Equal(1, await next.ScalarAsync<long>("SELECT count(*) FROM load"));
+        return next;
     }
 
     private async Task<Consumers> ConsumersAsync(ManagedCluster cluster)
