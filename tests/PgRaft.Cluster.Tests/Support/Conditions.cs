@@ -1,7 +1,5 @@
 // Waits for a condition in SQL, long enough for a failover with a rewind or a copy.
 // Threading: any. Failure: as Poll.
-using PgRaft.Cluster.Tests.Harness;
-
 namespace PgRaft.Cluster.Tests.Support;
 
 internal static class Conditions

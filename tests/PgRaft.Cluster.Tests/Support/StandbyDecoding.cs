@@ -1,7 +1,5 @@
 // Logical slots on a standby, which PostgreSQL has from 16 on.
 // Threading: any. Failure: as Poll.
-using PgRaft.Cluster.Tests.Harness;
-
 namespace PgRaft.Cluster.Tests.Support;
 
 internal static class StandbyDecoding
