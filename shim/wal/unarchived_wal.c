@@ -10,7 +10,8 @@
  *   processes keep "on".  The files outlast a rewind or a copy as hard links.  With an
  *   empty data_dir it could be a copy, so it only keeps them until it is a member again.
  * - A new primary marks all WAL that it has of earlier timelines as ready, because the
- *   former one may never return.
+ *   former one may never return.  It does so once for a file: what is ready outlasts the
+ *   first checkpoint, so with frequent failovers no WAL would ever be removed.
  *
  * Why it is hard: so a file can be offered twice, many commands refuse one that exists,
  * and PostgreSQL would try it for ever.  Such "inherited" files are listed for the script.
@@ -104,6 +105,34 @@ write_list(const char *name, const char *before, List *files)
 		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", pgraft_in_data_dir(name))));
 }
 
+/* The archiver renames the status file, so its one byte tells an archived file from a received one. */
+static void
+set_offered(const char *name, bool is_offered)
+{
+	char		ready[MAXPGPATH];
+
+	StatusFilePath(ready, name, ".ready");
+	if (truncate(ready, is_offered ? 1 : 0) != 0 && errno != ENOENT)
+		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", ready)));
+}
+
+static bool
+was_archived(const char *name)
+{
+	char		done[MAXPGPATH];
+	struct stat status;
+
+	StatusFilePath(done, name, ".done");
+	return stat(done, &status) == 0 && status.st_size > 0;
+}
+
+static void
+dismiss(const char *name)
+{
+	set_offered(name, false);
+	XLogArchiveForceDone(name);
+}
+
 static void
 mark_ready(const char *name)
 {
@@ -115,6 +144,7 @@ mark_ready(const char *name)
 	(void) unlink(done);
 	if (!pgraft_has_file(ready))
 		XLogArchiveNotify(name);
+	set_offered(name, true);
 }
 
 /* A child does not know yet what it will be.  The checkpointer reloads before it removes WAL. */
@@ -240,7 +270,7 @@ adopt_leftovers(void)
 		return;
 	foreach(cell, pgraft_list_ready_wal())
 		if (is_of_foreign_timeline(lfirst(cell)))
-			XLogArchiveForceDone(lfirst(cell));
+			dismiss(lfirst(cell));
 	take_back_unarchived();
 	write_list(INHERITED, "", pgraft_list_ready_wal());
 	PgArchWakeup();
@@ -263,7 +293,7 @@ pgraft_prepare_archiver(void)
 		return;
 	foreach(cell, pgraft_list_ready_wal())
 		if ((is_copy && strstr(own, lfirst(cell)) == NULL) || pgraft_is_of_unregistered_timeline(lfirst(cell)))
-			XLogArchiveForceDone(lfirst(cell));
+			dismiss(lfirst(cell));
 
 	/* A data_dir that the core has not set up must stay empty. */
 	if (pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
@@ -297,7 +327,7 @@ list_earlier_segments(List *history, TimeLineID own)
 		TimeLineID	timeline;
 		XLogSegNo	segment;
 
-		if (!IsXLogFileName(entry->d_name))
+		if (!IsXLogFileName(entry->d_name) || was_archived(entry->d_name))
 			continue;
 		XLogFromFileName(entry->d_name, &timeline, &segment, wal_segment_size);
 		if (timeline != own && timeline == tliOfPointInHistory((segment + 1) * wal_segment_size - 1, history))

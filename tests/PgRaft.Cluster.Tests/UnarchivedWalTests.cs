@@ -50,6 +50,35 @@ public sealed class UnarchivedWalTests : ServerTest
         await ArchivedAsync([.. waiting, .. await FillAsync(await cluster.PrimaryAsync(), 1)]);
     }
 
+    // Chaos, seed 3301: no first checkpoint could remove a file, and so the disk ran full.
+    [Fact]
+    public async Task A_server_that_is_promoted_again_does_not_offer_what_it_has_archived()
+    {
+        var cluster = await StartAsync(canRestore: true);
+        var (first, second) = (cluster.Servers[1], cluster.Servers[2]);
+        async Task SwitchToAsync(TestServer next)
+        {
+            await Conditions.UntilAsync(cluster.Servers[3], $"pgraft_switchover({next.NodeId})");
+            await cluster.FollowedAsync(next, Patience);
+        }
+
+        File.Delete(OutageOf(first));
+        await first.ExecuteAsync("SELECT pg_create_physical_replication_slot('keeps', true)");
+        string once = StatusOf(second, (await FillAsync(first, segments: 1))[0]);
+        await SwitchToAsync(second);
+        await Poll.UntilAsync("it is offered", () => File.Exists($"{once}.ready"));
+        File.Delete(OutageOf(second));
+        await ArchivedAsync(await FillAsync(second, segments: 1));
+        await SwitchToAsync(first);
+        await File.WriteAllTextAsync(OutageOf(second), "", TestContext.Current.CancellationToken);
+        string later = StatusOf(second, (await FillAsync(first, segments: 1))[0]);
+
+        await SwitchToAsync(second);
+
+        await Poll.UntilAsync("the later one is offered", () => File.Exists($"{later}.ready"));
+        Assert.True(File.Exists($"{once}.done"));
+    }
+
     [Fact]
     public async Task What_waits_on_a_former_primary_outlasts_its_rewind()
     {
@@ -79,7 +108,7 @@ public sealed class UnarchivedWalTests : ServerTest
         Directory.Delete(old.DirectoryBeside, recursive: true);
         await Command.TryRunAsServerUserAsync(
             "sh", "-c",
-            "cd \"$0\" && touch standby.signal pg_wal/$1 pg_wal/archive_status/$1.ready",
+            "cd \"$0\" && touch standby.signal pg_wal/$1 && echo >pg_wal/archive_status/$1.ready",
             old.DataDirectory, Foreign);
         File.Delete(OutageOf(old));
 
@@ -89,8 +118,9 @@ public sealed class UnarchivedWalTests : ServerTest
         await replacement.AddAsync();
 
         await ArchivedAsync(waiting);
-        await Poll.UntilAsync("nothing waits", () => !File.Exists(
-            Path.Combine(old.DataDirectory, "pg_wal", "archive_status", $"{Foreign}.ready")));
+        string status = StatusOf(old, Foreign);
+        await Poll.UntilAsync("nothing waits", () => !File.Exists($"{status}.ready"));
+        Assert.False(new FileInfo($"{status}.done") is { Exists: true, Length: > 0 });
         Assert.False(File.Exists(Path.Combine(_archive.Location, Foreign)));
     }
 
@@ -147,6 +177,9 @@ public sealed class UnarchivedWalTests : ServerTest
     private static string OutageOf(TestServer server) =>
         Path.Combine(Path.GetDirectoryName(server.DataDirectory)!, "outage");
 
+    private static string StatusOf(TestServer server, string name) =>
+        Path.Combine(server.DataDirectory, "pg_wal", "archive_status", name);
+
     private static async Task<string[]> FillAsync(TestServer primary, int segments)
     {
         string[] names = new string[segments];
@@ -170,7 +203,7 @@ public sealed class UnarchivedWalTests : ServerTest
         var next = await cluster.PrimaryAsync();
         foreach (string name in waiting)
         {
-            string status = Path.Combine(next.DataDirectory, "pg_wal", "archive_status", name);
+            string status = StatusOf(next, name);
             await Poll.UntilAsync($"{name} is inherited", () => File.Exists($"{status}.ready"));
             File.Delete($"{status}.ready");
             File.Delete(Path.Combine(next.DataDirectory, "pg_wal", name));
