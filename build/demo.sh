@@ -224,11 +224,12 @@ acknowledged()
     wc -l <"$dir/acknowledged"
 }
 
-# how many more, within which time
+# how many more, the longest wait for one: a slow machine is no failure
 wait_for_orders()
 {
-    local wanted=$(($(acknowledged) + $1)) deadline=$(($(now_ms) + $2))
-    while [ "$(acknowledged)" -lt "$wanted" ]; do
+    local wanted=$(($(acknowledged) + $1)) seen=-1 count deadline
+    while count=$(acknowledged) && [ "$count" -lt "$wanted" ]; do
+        [ "$count" -eq "$seen" ] || seen=$count deadline=$(($(now_ms) + $2))
         [ "$(now_ms)" -lt "$deadline" ] || fail "no order was acknowledged for $2 ms: $(tail -n 3 "$dir/client.err")"
         sleep 0.02
     done
