@@ -79,6 +79,7 @@ internal sealed partial class DatabaseFaults
         await using var copy = await TestServer.CreateEmptyAsync(standby.NodeId);
         await TakeSnapshotAsync(standby, copy.DataDirectory);
         copy.SettingsFile = standby.SettingsFile;
+        copy.Settings["wal_level"] = standby.Settings.GetValueOrDefault("wal_level", "replica");
         copy.Settings["shared_preload_libraries"] = hasPgraft ? "'pgraft'" : "''";
         copy.Settings["pgraft.data_dir"] = $"'{copy.DirectoryBeside}'";
         if (isAlone)
