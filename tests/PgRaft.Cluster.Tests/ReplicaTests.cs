@@ -145,40 +145,56 @@ public sealed class ReplicaTests : ServerTest
     [Trait("Category", "long")]
     public async Task Six_follow_within_ten_seconds_and_the_failover_is_no_slower()
     {
+        const int Pairs = 15;
+        var plain = await ManagedCluster.StartAsync(hasDefaults: true);
+        Keep(plain.Servers);
         var cluster = await ManagedCluster.StartAsync(hasDefaults: true);
         Keep(cluster.Servers);
-        var (old, alone) = await FailOverAsync(cluster, cluster.Servers[1]);
-        await cluster.Servers[1].StartAsync();
-        await cluster.FollowedAsync(old, Patience);
-        List<TestServer> replicas = [];
+        var replicas = Keep(new TestCluster());
         for (int id = 4; id <= 9; id++)
         {
-            replicas.Add(await AddAsync(cluster, old, id));
-            await UntilShownAsync(old, id);
+            await ReadReplica.AddAsync(replicas, cluster.Servers[1], id, _ => { });
+            await UntilShownAsync(cluster.Servers[1], id);
         }
 
-        await UntilAsync(old, "(SELECT state = 'healthy' FROM pgraft.database)");
-        var (next, withReplicas) = await FailOverAsync(cluster, old);
-        var clock = Stopwatch.StartNew();
-        await UntilFollowsAsync(next, 2, [.. replicas]);
+        List<(double Written, double Followed)> alone = [], withReplicas = [];
+        for (int row = 2; row < 2 + Pairs; row++)
+        {
+            alone.Add(await FailOverAsync(plain, row));
+            withReplicas.Add(await FailOverAsync(cluster, row, [.. replicas.Servers]));
+        }
 
-        string figures = $"failover alone {alone}, with replicas {withReplicas}; "
-            + $"all followed after {clock.Elapsed}";
+        alone.Sort();
+        withReplicas.Sort();
+        double followed = withReplicas.Max(failover => failover.Followed);
+        string figures = $"failover alone {Spread(alone)}, with replicas {Spread(withReplicas)}; "
+            + $"all followed after at most {followed:F2} s";
         TestContext.Current.TestOutputHelper!.WriteLine(figures);
-        Assert.True(clock.Elapsed < TimeSpan.FromSeconds(10), figures);
-        Assert.True(withReplicas < alone + TimeSpan.FromSeconds(1), figures);
+        Assert.True(followed < 10, figures);
+
+        // The margin is for chance, and for nine servers on the cores that three had.
+        Assert.True(withReplicas[Pairs / 2].Written < alone[Pairs / 2].Written + 0.15, figures);
+
+        static string Spread(List<(double Written, double Followed)> sorted) =>
+            $"{sorted[Pairs / 2].Written:F2} s ({sorted[0].Written:F2} to {sorted[^1].Written:F2})";
     }
 
-    // The pause is the one in the history: asking nine servers would take longer than three.
-    private static async Task<(TestServer Next, TimeSpan Pause)> FailOverAsync(
-        ManagedCluster cluster, TestServer primary)
+    // Seconds from the kill. The Raft leader survives it, or an election would hide any difference.
+    private static async Task<(double Written, double Followed)> FailOverAsync(
+        ManagedCluster cluster, int row, params TestServer[] replicas)
     {
-        const string Last = "FROM pgraft.failover_history WHERE kind = 'failover' AND from_node = ";
-        await primary.KillAsync();
+        var old = await cluster.SettledAsync(Patience);
+        await UntilAsync(
+            old, "(SELECT state = 'healthy' FROM pgraft.database) AND NOT pgraft_is_leader()");
+        var clock = Stopwatch.StartNew();
+        await old.KillAsync();
         var next = await cluster.PrimaryAsync(Patience);
-        await UntilAsync(next, $"EXISTS (SELECT {Last}{primary.NodeId} AND pause IS NOT NULL)");
-        string query = $"SELECT max(pause) {Last}{primary.NodeId}";
-        return (next, await next.ScalarAsync<TimeSpan>(query));
+        double written = clock.Elapsed.TotalSeconds;
+        await UntilFollowsAsync(next, row, replicas);
+        double followed = clock.Elapsed.TotalSeconds;
+        await old.StartAsync();
+        await cluster.FollowedAsync(next, Patience);
+        return (written, followed);
     }
 
     // The replica keeps the connection that it has.
