@@ -149,7 +149,9 @@ public class RequestSocketTests
         host.Node.OnPropose = async (_, _, token) =>
         {
             entered.SetResult();
-            using var registration = token.Register(cancelled.SetResult);
+
+            // Not disposed: the delay is cancelled first, and may end this before the callback.
+            _ = token.Register(cancelled.SetResult);
             await Task.Delay(Timeout.Infinite, token);
             return default;
         };
