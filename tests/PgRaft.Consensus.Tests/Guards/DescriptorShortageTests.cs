@@ -32,7 +32,7 @@ public sealed class DescriptorShortageTests
             () => member.Requests.Count(r => r is { Index: 0, Entries: 0 }) > 2);
         Assert.Equal(0, member.LastIndex);
         Assert.Contains(2, fixture.Acknowledged);
-        Assert.Equal(member.NodeId, fixture.Unread[0]);
+        Assert.Equal(member.NodeId, fixture.Unread.First());
 
         fixture.Gate.ErrnoOf = _ => 0;
         await TestCluster.UntilAsync(() => member.In(2).MatchIndex == 4);

@@ -82,12 +82,12 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
 
     public IPersistentState Engine => Log;
 
-    public List<long> Acknowledged { get; } = [];
+    public ConcurrentQueue<long> Acknowledged { get; } = [];
 
-    public List<(long Index, int Teller)> Removals { get; } = [];
+    public ConcurrentQueue<(long Index, int Teller)> Removals { get; } = [];
 
     /// <summary>Whose entries could not be read for now.</summary>
-    public List<int> Unread { get; } = [];
+    public ConcurrentQueue<int> Unread { get; } = [];
 
     public int ElectionTimeoutMs { get; init; } = 400;
 
@@ -215,7 +215,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
             ElectionTimeoutMs = ElectionTimeoutMs,
             BatchSizeEntries = () => Runtime.BatchSizeEntries,
             TakesParts = _ => HasParts,
-            CannotRead = (nodeId, _) => Unread.Add(nodeId),
+            CannotRead = (nodeId, _) => Unread.Enqueue(nodeId),
             SnapshotIsUnreadable = _applier.SnapshotIsUnreadable,
         },
         Loop);
@@ -234,7 +234,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
     }
 
     public void ToldRemoved(long configurationIndex, int teller) =>
-        Removals.Add((configurationIndex, teller));
+        Removals.Enqueue((configurationIndex, teller));
 
     private ConsensusLoop NewLoop()
     {
@@ -242,7 +242,7 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
             Clock.TimestampFrequency / 1000.0, HeartbeatMs, ElectionTimeoutMs);
         settings.SetBatchDelay(BatchDelayMs);
         var loop = new ConsensusLoop(SelfId, Log, Clock, settings, new NodeMeters());
-        loop.Confirmed += Acknowledged.Add;
+        loop.Confirmed += Acknowledged.Enqueue;
         loop.TermEnds += (_, laterTerm) => Endings.Enqueue(laterTerm);
         Log.Written = () => loop.Post(new EntriesWritten());
         Log.Gathers = () => loop.WritersAreMany;
