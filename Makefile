@@ -109,7 +109,7 @@ ifdef NEXT
 override ARTIFACTS := $(TOP)/artifacts/next
 CORE_OPTIONS := -p:PgRaftNextVersion=true -p:Optimize=false -p:DebugType=none \
 	--artifacts-path $(ARTIFACTS)/dotnet
-export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.3"'
+export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.4"'
 endif
 RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)
 CORE := $(ARTIFACTS)/core/pgraft_core.so

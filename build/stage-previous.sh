@@ -13,8 +13,8 @@
 
 [ -n "${PGRAFT_STAGE:-}" ] || PGRAFT_STAGE=$PGRAFT_ROOT/artifacts/stage
 
-# Release 1.1.
-readonly COMMIT=92a38e49335303409bd637a733acc98c5a579823
+# Release 1.2.
+readonly COMMIT=79093c766e4a01737cc6b1a2e7b999d46592f28f
 readonly TREE=$PGRAFT_ROOT/artifacts/previous/$COMMIT
 readonly PREVIOUS_STAGE=$PGRAFT_STAGE-previous
 

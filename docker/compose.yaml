@@ -8,7 +8,7 @@
 name: pgraft
 
 x-member: &member
-  image: pgraft:1.2
+  image: pgraft:1.3
   build:
     context: ..
     dockerfile: docker/Dockerfile

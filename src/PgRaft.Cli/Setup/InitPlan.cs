@@ -44,8 +44,8 @@ internal sealed class InitPlan(
         ("current_setting('is_superuser') = 'off'", "this needs a superuser", "Set PGUSER to one."),
         (
             "NOT EXISTS (SELECT FROM pg_available_extension_versions "
-                + "WHERE name = 'pgraft' AND version = '1.2')",
-            "pgraft 1.2 is not installed for this PostgreSQL",
+                + "WHERE name = 'pgraft' AND version = '1.3')",
+            "pgraft 1.3 is not installed for this PostgreSQL",
             "Install the package for its version."),
         (
             IsLoaded + " OR EXISTS (SELECT FROM pg_file_settings WHERE name ILIKE 'pgraft.%')",
