@@ -172,6 +172,10 @@ public sealed record ServerObservation
     /// reached.</summary>
     public Timeline? PrimaryTimeline { get; init; }
 
+    /// <summary>It needs WAL that the primary no longer has, and gets none from an archive.
+    /// </summary>
+    public bool IsTooFarBehind { get; init; }
+
     /// <summary>What its commits wait for; null = not a primary, or not set yet.</summary>
     public SyncQuorum? InForce { get; init; }
 }

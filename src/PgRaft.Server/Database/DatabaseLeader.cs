@@ -42,8 +42,10 @@ internal sealed class DatabaseLeader(
     /// </summary>
     public FailoverState? State => replica is null ? state.Failover : replica.State;
 
-    /// <summary>Whether this node is a read replica, and so never leads.</summary>
-    public bool IsReplica => replica is not null;
+    /// <summary>What this node is. A read replica never leads.</summary>
+    public MemberKind Kind => replica is null ? MemberKind.Voter : MemberKind.Replica;
+
+    public bool IsReplica => Kind == MemberKind.Replica;
 
     /// <summary>Whether replication is managed, and the leader is this node or has answered it as
     /// release 1.2 does. It then takes the callers of orders, and changes of members from others.

@@ -31,7 +31,7 @@ internal sealed class DatabaseMember(
     private readonly StatusLog _statusLog = new(logger);
     private readonly ServerListFile _serverList = new(nodeOptions.DataDirectory, logger);
     private readonly SettingsFile _settings = new(node, database, nodeOptions);
-    private volatile MemberState _member = new(nodeOptions.Self.NodeId, leader.IsReplica);
+    private volatile MemberState _member = new(nodeOptions.Self.NodeId, leader.Kind);
     private volatile DatabaseOptions _options = options;
     private volatile FailoverState? _seenState;
     private volatile int _seenLeaderId;
@@ -118,7 +118,7 @@ internal sealed class DatabaseMember(
         try
         {
             await _server.DetachAsync().ConfigureAwait(false);
-            _member = new MemberState(SelfId, leader.IsReplica);
+            _member = new MemberState(SelfId, leader.Kind);
         }
         finally
         {

@@ -92,14 +92,20 @@ public sealed class DecisionTableTests
     private static readonly Dictionary<string, MemberStep> Member = new()
     {
         ["vacant: has not reported how much WAL it has"] = Of(Vacant, Standby()),
-        ["promoting: is appointed, and is still a standby"] = Of(Promoting, Standby()),
+        ["vacant: has restarted since its report"] = Of(Vacant, Standby() with { Epoch = 2 }),
+        ["promoting: is appointed, and has restarted since its report"] = Of(Promoting, Standby()),
+        ["promoting: is appointed, and is still a standby"]
+            = Of(Promoting, Standby() with { ReportedEpoch = 2 }),
         ["promoting: is appointed, and takes writes"]
-            = Of(Promoting, Standby() with { IsPrimary = true }),
+            = Of(Promoting, Standby() with { ReportedEpoch = 2, IsPrimary = true }),
         ["running: is the primary, and its commits do not wait for the newest quorum yet"]
             = Of(Running, Standby() with { NodeId = 1, IsPrimary = true }),
         ["running: is not the primary, and the primary is not on its registered timeline"]
             = Of(Running, Standby() with { PrimaryTimeline = new Timeline(2, -2, 9) }),
         ["running: has only WAL of the cluster's history"] = Of(Running, Standby()),
+        ["running: follows the primary"] = Of(Running, Standby() with { Upstream = 1 }),
+        ["running: needs WAL that neither the primary nor an archive has"]
+            = Of(Running, Standby() with { Upstream = 1, IsTooFarBehind = true }),
         ["running: has diverged"] = Of(
             Running,
             Standby() with { History = new TimelineHistory(First, new Timeline(2, -2, 30)) }),
@@ -125,7 +131,7 @@ public sealed class DecisionTableTests
         Assert.Equal(MemberStep.Follow, Of(AfterFailover, Rewound(neededLsn)));
 
     [Theory]
-    [InlineData(60, MemberStep.Wait)]
+    [InlineData(60, MemberStep.KeepFollowing)]
     [InlineData(61, MemberStep.Rewind)]
     public void A_standby_that_follows_is_rewound_once_it_has_replayed_past_the_fork(
         ulong replayedLsn, MemberStep step) => Assert.Equal(step, Of(

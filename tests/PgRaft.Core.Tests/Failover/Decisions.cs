@@ -72,8 +72,14 @@ internal sealed class Decisions
             }),
         Rule.PrimaryOnLine => MemberDecision.Next(
             State, _servers[i] with { PrimaryTimeline = State.History.Newest }),
+        Rule.ReportsOfThisEpoch when State.Phase == EpochPhase.Promoting =>
+            MemberDecision.Next(State, _servers[i] with { ReportedEpoch = State.Epoch }),
         _ => MemberDecision.Next(State, _servers[i]),
     };
+
+    /// <summary>The same if the primary has removed WAL that the server lacks.</summary>
+    public MemberStep StepWithoutWal(int i) =>
+        MemberDecision.Next(State, _servers[i] with { IsTooFarBehind = true });
 
     /// <summary>What a server reports.</summary>
     public byte ReportOf(int i) => _without == Rule.AgreedWal

@@ -324,6 +324,14 @@ internal sealed class Steps(Bounds bounds, Rule without)
             default:
                 break;
         }
+
+        if (world.Servers[i].Wal.Length < world.Servers[world.Primary].Wal.Length
+            && step != MemberStep.Clone && decisions.StepWithoutWal(i) == MemberStep.Clone)
+        {
+            next = world;
+            Join(ref next, i, MemberStep.Clone);
+            Add(next, "{0} is too far behind, and copies {1}", i, world.Primary, StepKind.Fault);
+        }
     }
 
     private void Report(ref World world, int i, byte report)

@@ -3,11 +3,15 @@
 //   epoch      the server                                              the member
 //   vacant     has not reported in it                                  closes its gate or stops its
 //                                                                      WAL receiver, and reports
-//   promoting  is appointed, and a standby                             promotes it
+//              has restarted since its report                          waits for the next epoch
+//   promoting  is appointed, and has restarted since its report        waits for the next epoch
+//              is appointed, and a standby                             promotes it
 //              is appointed, and accepts writes                        registers its timeline
 //   running    is the primary, and waits for other standbys            changes that setting
 //              is another one, and the primary is not on its line      waits
 //              has no WAL beside the line                              follows the primary
+//              follows the primary                                     keeps following
+//              needs WAL that neither primary nor archive has          clones the primary
 //              has diverged                                            rewinds it
 //              has diverged on a timeline whose number is used twice   clones the primary
 //              has restarted as a primary with less WAL than others    clones the primary
@@ -33,6 +37,10 @@ public enum MemberStep
     /// </summary>
     Report,
 
+    /// <summary>Do nothing more in this epoch: the server has restarted since its report, and may
+    /// have other data now.</summary>
+    AwaitNextEpoch,
+
     /// <summary>Promote the server.</summary>
     Promote,
 
@@ -41,6 +49,9 @@ public enum MemberStep
 
     /// <summary>Make commits wait for the state's last quorum.</summary>
     ApplyQuorum,
+
+    /// <summary>Stay a standby of the primary.</summary>
+    KeepFollowing,
 
     /// <summary>Be a standby of the primary.</summary>
     Follow,
@@ -67,10 +78,12 @@ public static class MemberDecision
         bool isOurs = server.NodeId == state.Primary;
         return state.Phase switch
         {
-            EpochPhase.Vacant => server.ReportedEpoch < state.Epoch
-                ? MemberStep.Report
-                : MemberStep.Wait,
+            // A member reports once in an epoch, or it might be promoted for other data.
+            EpochPhase.Vacant => server.ReportedEpoch >= state.Epoch ? MemberStep.Wait
+                : server.Epoch == state.Epoch ? MemberStep.AwaitNextEpoch
+                : MemberStep.Report,
             EpochPhase.Promoting => !isOurs ? MemberStep.Wait
+                : server.ReportedEpoch != state.Epoch ? MemberStep.AwaitNextEpoch
                 : server.IsPrimary ? MemberStep.Register
                 : MemberStep.Promote,
             _ => isOurs ? Lead(state, server) : Join(state, server),
@@ -85,17 +98,25 @@ public static class MemberDecision
 
     private static MemberStep Join(FailoverState state, ServerObservation server)
     {
+        if (server.PrimaryTimeline != state.History.Newest)
+        {
+            return MemberStep.Wait;
+        }
+
+        var step = Compare(state, server);
+        return server.IsTooFarBehind && step is MemberStep.Follow or MemberStep.KeepFollowing
+            ? MemberStep.Clone
+            : step;
+    }
+
+    private static MemberStep Compare(FailoverState state, ServerObservation server)
+    {
         // An archive may give it a former primary's WAL after the comparison.
         bool hasLeftLine =
             server.StoppedAtLsn != 0 && !state.History.Has(server.History, server.StoppedAtLsn);
         if (server.Upstream == state.Primary && server.Epoch == state.Epoch && !hasLeftLine)
         {
-            return MemberStep.Wait;
-        }
-
-        if (server.PrimaryTimeline != state.History.Newest)
-        {
-            return MemberStep.Wait;
+            return MemberStep.KeepFollowing;
         }
 
         // Its own WAL begins before the fork, and pg_rewind would take that for the cluster's.

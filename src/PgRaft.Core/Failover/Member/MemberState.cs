@@ -5,13 +5,12 @@
 // nothing is missing, or PostgreSQL needs time, the turn ends with a report to the leader. So
 // nothing is waited for, and the worker may end between any two orders.
 //
-// Why it is hard: the order of three things. The gate is closed, or the WAL receiver gone; then how
-// much WAL there is is read; then the promise to leave the epoch is on disk, before the leader
-// hears of it. And a server that has started may have any data: a report holds only until then, and
-// a primary never resumes its epoch. It is compared with the standbys, and appointed again.
+// MemberDecision chooses the step. VacancySteps, PrimarySteps or StandbySteps turn it into orders,
+// by the member's role in the epoch. This file has what all roles share: whether the member takes
+// part at all, its permit, and its report.
 //
-// A read replica takes the steps of a standby. No state names it as the primary, and the leader
-// counts none of its reports.
+// Why it is hard: a server that has started may have any data. So a report holds only until then,
+// and a primary never resumes its epoch. It is compared with the standbys, and appointed again.
 //
 // Threading: one caller; no I/O, no clock. Failure: an order that fails becomes the member's note,
 // and is given again in the next turn. Without turns the permit ends by itself.
@@ -35,26 +34,22 @@ public sealed class MemberState
     // A permit outlasts three turns without an answer.
     private const int TurnsPerFailover = 6;
 
-    // The leader learns at once that a new primary has its standbys.
-    private const int ConnectMs = 1000;
-
     // A shorter wait is the usual course of things.
     private const int TellAfterMs = 2000;
 
     private readonly int _selfId;
+    private readonly int _busyPauseMs;
     private readonly Roles _roles = new();
     private readonly Draining _draining = new();
     private readonly Fitness _fitness = new();
     private readonly RecordChanges _changes;
-    private readonly Joining _joining;
-    private readonly CleanStop _cleanStop;
-    private readonly Feeding? _feeding;
+    private readonly VacancySteps _vacancy;
+    private readonly PrimarySteps _primary;
+    private readonly StandbySteps _standby;
     private FailoverState? _state;
     private long _stateSinceMs;
     private Move _move;
     private long _reasonSinceMs;
-    private SyncQuorum? _inForce;
-    private long _nextPromoteMs;
     private bool _hasOrderedRestart;
     private string? _failure;
     private (long AtMs, long Epoch, long ReportedEpoch, bool MayCommit, bool IsHeld) _asked;
@@ -63,13 +58,14 @@ public sealed class MemberState
     private MemberToken[]? _tokens;
 
     /// <summary>For a worker that has just started.</summary>
-    public MemberState(int selfId, bool isReplica = false)
+    public MemberState(int selfId, MemberKind kind = MemberKind.Voter)
     {
         _selfId = selfId;
-        _feeding = isReplica ? new Feeding() : null;
+        _busyPauseMs = kind == MemberKind.Replica ? ReplicaPauseMs : BusyPauseMs;
         _changes = new RecordChanges(selfId);
-        _joining = new Joining(_roles, _draining);
-        _cleanStop = new CleanStop(_roles);
+        _primary = new PrimarySteps(selfId, _roles);
+        _vacancy = new VacancySteps(_roles, _draining, _primary);
+        _standby = new StandbySteps(selfId, kind, _roles, _draining);
     }
 
     /// <summary>Where it is in its work.</summary>
@@ -84,10 +80,6 @@ public sealed class MemberState
     /// <summary>How long after a turn the next one is due.</summary>
     public int PauseMs { get; private set; } = UsualPauseMs;
 
-    // A member reports once in an epoch, or it might be promoted for a report of other data. Such a
-    // leader, though, does not begin another epoch for one that was withdrawn.
-    private bool IsLeaderOfRelease11 => Answer is { PermitMs: > 0, Tokens: null };
-
     /// <summary>Between two reports while nothing is under way.</summary>
     public static int IdlePauseMs(FailoverState? state) =>
         Math.Min(UsualPauseMs, state?.FailoverAfterMs / TurnsPerFailover ?? UsualPauseMs);
@@ -100,17 +92,10 @@ public sealed class MemberState
     /// <summary>The next order; the last of a turn is <see cref="MemberOrder.Ask"/>.</summary>
     public MemberOrder Step(in MemberInput input, long nowMs)
     {
+        _primary.NoteChanges(input, _state, Answer);
         if (!ReferenceEquals(input.State, _state))
         {
-            // The role names the members that have slots.
-            _inForce = input.State?.Witnesses.Count == _state?.Witnesses.Count ? _inForce : null;
             (_state, _stateSinceMs) = (input.State, nowMs);
-        }
-
-        if (_inForce is not null && input.State is { Phase: EpochPhase.Running } running
-            && _roles.Last?.Replicas.SequenceEqual(ReplicasOf(running, input.Members)) == false)
-        {
-            _inForce = null;
         }
 
         var move = _failure is null
@@ -134,7 +119,8 @@ public sealed class MemberState
     /// <summary>The last order was refused.</summary>
     public void OnFailure(string reason)
     {
-        (_failure, _inForce, _tokens) = (reason, null, null);
+        (_failure, _tokens) = (reason, null);
+        _primary.ForgetQuorum();
         _roles.Forget();
     }
 
@@ -286,155 +272,13 @@ public sealed class MemberState
             StoppedAtLsn = server.IsReceiving ? 0 : server.ReplayedLsn,
             NeededLsn = server.NeededLsn,
             PrimaryTimeline = Answer.PrimaryTimeline,
-            InForce = _inForce,
+            IsTooFarBehind = _standby.IsTooFarBehind(turn),
+            InForce = _primary.InForce,
         });
-        bool isJoining = state.Phase == EpochPhase.Running && state.Primary != _selfId
-            && record.Epoch <= state.Epoch && Answer.PrimaryTimeline == state.History.Newest;
-        if (isJoining && step is MemberStep.Wait or MemberStep.Follow
-            && _joining.IsTooFarBehind(turn))
-        {
-            step = MemberStep.Clone;
-        }
-
-        if (isJoining && step is MemberStep.Wait or MemberStep.Follow
-            && _joining.RestartForSettings(turn, _selfId) is { } restart)
-        {
-            return restart;
-        }
-
-        return step == MemberStep.Wait && isJoining
-            ? KeepFollowing(turn, input.Settings.Zone)
-            : MoveOf(step, turn, input.Members);
+        return state.Phase == EpochPhase.Vacant ? _vacancy.Step(turn, step, _stateSinceMs)
+            : state.Primary == _selfId ? _primary.Step(turn, step, input.Members, _stateSinceMs)
+            : _standby.Step(turn, step, input.Settings.Zone);
     }
-
-    private Move MoveOf(MemberStep step, in Turn turn, IReadOnlyList<int> members)
-    {
-        var (state, record) = (turn.State, turn.Record);
-        return step switch
-        {
-            MemberStep.Report when record.Epoch == state.Epoch && !IsLeaderOfRelease11 =>
-                new Move(MemberPhase.Restarted),
-            MemberStep.Report => Report(turn),
-            MemberStep.Promote or MemberStep.Register when record.ReportedEpoch != state.Epoch =>
-                new Move(MemberPhase.Restarted, IsBusy: true),
-            MemberStep.Promote => Promote(turn, members),
-            MemberStep.Register =>
-                new Move(MemberPhase.Promoting, RecordChanges.Register(turn), IsBusy: true),
-            MemberStep.ApplyQuorum =>
-                new Move(MemberPhase.Primary, ApplyQuorum(turn, members)),
-            MemberStep.Wait => Wait(turn),
-            _ => _joining.Next(turn, step),
-        };
-    }
-
-    private Move Wait(in Turn turn)
-    {
-        var state = turn.State;
-        return state.Phase != EpochPhase.Running ? new Move(MemberPhase.Reported, IsBusy: true)
-            : state.Primary != _selfId
-                ? new Move(
-                    turn.Server.RoleUpstream == state.Primary
-                        ? MemberPhase.Following
-                        : MemberPhase.Joining)
-            : !turn.IsPrimary || turn.Record.RestartedLsn != 0 ? new Move(MemberPhase.Restarted)
-            : state.Successor != 0 ? new Move(MemberPhase.Draining, IsBusy: true)
-            : new Move(
-                MemberPhase.Primary,
-                IsBusy: state.OpenEvent != 0 && turn.NowMs - _stateSinceMs < ConnectMs);
-    }
-
-    // The primary's address or this member's settings may have changed, or another release or
-    // ALTER SYSTEM has written the role.
-    private Move KeepFollowing(in Turn turn, string? zone) => new(
-        MemberPhase.Following,
-        Answer.PrimaryHost is { } host && Joining.Follower(turn, host) is var direct
-            && (_feeding?.RoleOf(turn, direct, zone) ?? direct) is var role
-            && !(_roles.IsLast(role) && turn.Server.IsReceiving)
-            ? _roles.Set(role, turn.NowMs)
-            : null);
-
-    private Move Report(in Turn turn)
-    {
-        var (state, server, record, history) = (turn.State, turn.Server, turn.Record, turn.History);
-        if ((turn.CloseGate() ?? (turn.IsPrimary ? _draining.EndSessions(server) : null))
-            is { } fence)
-        {
-            return new Move(MemberPhase.StoppingReceiver, fence);
-        }
-
-        if (_cleanStop.Next(turn, _stateSinceMs) is { } first)
-        {
-            return first;
-        }
-
-        if (!turn.IsPrimary && (server.RoleEpoch != state.Epoch
-            || server is not { RoleUpstream: 0, IsReceiving: false, EndLsn: > 0 }))
-        {
-            return new Move(
-                MemberPhase.StoppingReceiver, _roles.Set(new RoleSettings(state.Epoch), turn.NowMs),
-                Joining.StoppingReceiver, IsBusy: true);
-        }
-
-        // Beyond these a primary has no commit, and no WAL that is known to be the cluster's.
-        ulong lsn = state.History.AgreesUpTo(history, server.EndLsn);
-        lsn = _draining.DrainedLsn == 0 ? lsn : Math.Min(lsn, _draining.DrainedLsn);
-        lsn = turn.RestartedLsn == 0 ? lsn : Math.Min(lsn, turn.RestartedLsn);
-        _inForce = null;
-
-        // Restored data has not gone through all timelines that the member remembers.
-        var remembered =
-            server.IsRestored ? record.History.Intersect(history.Timelines) : record.History;
-        return new Move(MemberPhase.Reported, new MemberOrder.Save(record with
-        {
-            History = [.. remembered.Union(record.Following.Intersect(history.Timelines))],
-            Following = [],
-            Epoch = state.Epoch,
-            ReportedEpoch = state.Epoch,
-            ReportedLsn = lsn,
-        }));
-    }
-
-    // With its role in force it has its archive again, which knows what timelines there are.
-    private Move Promote(in Turn turn, IReadOnlyList<int> members)
-    {
-        var (state, server) = (turn.State, turn.Server);
-        var order = _roles.Set(PrimaryRole(state, state.Next, members), turn.NowMs);
-        _inForce = state.Next;
-        if (order is null && server.RoleEpoch == state.Epoch && server.RoleUpstream == _selfId
-            && turn.NowMs >= _nextPromoteMs)
-        {
-            _nextPromoteMs = turn.NowMs + Roles.RepeatMs;
-            order = new MemberOrder.Promote();
-        }
-
-        return new Move(
-            MemberPhase.Promoting, order, "it replays its WAL, to be promoted", IsBusy: true);
-    }
-
-    private MemberOrder? ApplyQuorum(in Turn turn, IReadOnlyList<int> members)
-    {
-        var state = turn.State;
-        if (turn.Record.Epoch != state.Epoch)
-        {
-            return new MemberOrder.Save(turn.Record with { Epoch = state.Epoch });
-        }
-
-        _inForce = state.Quorums[^1];
-        return _roles.Set(PrimaryRole(state, _inForce, members), turn.NowMs);
-    }
-
-    private RoleSettings PrimaryRole(
-        FailoverState state, SyncQuorum? quorum, IReadOnlyList<int> members) =>
-        new(state.Epoch, _selfId, quorum)
-        {
-            Members = [.. members.Except(state.Witnesses).Where(id => id != _selfId)],
-            Replicas = ReplicasOf(state, members),
-        };
-
-    private int[] ReplicasOf(FailoverState state, IReadOnlyList<int> members) =>
-        state.Replicas.Count == 0
-            ? []
-            : [.. state.Replicas.Except(members).Except(Answer.FedReplicas ?? [])];
 
     private MemberOrder.Ask Ask(in MemberInput input, bool isHeld, long nowMs)
     {
@@ -446,7 +290,7 @@ public sealed class MemberState
 
         if (_move.Phase != MemberPhase.Following)
         {
-            _feeding?.Reset();
+            _standby.Feeding?.Reset();
         }
 
         var plain = MemberReport.Of(_selfId, input);
@@ -462,32 +306,27 @@ public sealed class MemberState
                 ? Math.Max(input.Settings.Priority, isRestartedPrimary ? 1 : 0)
                 : 0,
             EndLsn = isDrained ? _draining.DrainedLsn : server.EndLsn,
-            InForce = QuorumText.Of(_inForce),
+            InForce = QuorumText.Of(_primary.InForce),
             IsDrained = isDrained,
 
-            // That is also how a leader of release 1.1 learns that the epoch has to end.
+            // A restarted primary writes no more in its epoch, even if it is no candidate.
             IsEnding = IsOnlyEnding(state, server)
                 || (server.IsEnding && (isDrained || server.Role != ServerRole.Primary))
                 || (isRestartedPrimary && state!.Phase == EpochPhase.Running),
-
-            // And this, that the server which it has appointed has restarted since its report.
-            IsRestored = plain.IsRestored
-                || (IsLeaderOfRelease11 && _move.Phase == MemberPhase.Restarted
-                    && state?.Phase == EpochPhase.Promoting),
             WantsToRejoin = _move.WantsToRejoin && !server.IsEnding,
             HasForeignWal = _move.HasForeignWal,
             Note = _move.Note,
             Unfit = _fitness.Judge(server, _roles.Last, nowMs),
             Waiting = nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null,
-            FeederId = _feeding?.FeederId ?? 0,
+            FeederId = _standby.Feeding?.FeederId ?? 0,
             GetsWal = _move.Phase == MemberPhase.Following
-                && _feeding?.GetsWal(server, nowMs) == true,
+                && _standby.Feeding?.GetsWal(server, nowMs) == true,
         };
         _asked = (
             nowMs, report.Epoch, report.ReportedEpoch, report is { Note: null, IsRestarted: false },
             isHeld);
         PauseMs = server.IsEnding || (_move.IsBusy && nowMs - _stateSinceMs < BusyLimitMs)
-            ? (_feeding is null ? BusyPauseMs : ReplicaPauseMs)
+            ? _busyPauseMs
             : IdlePauseMs(state);
         (_failure, _hasOrderedRestart) = (null, false);
         _draining.EndTurn();

@@ -114,7 +114,8 @@ internal sealed class Node
     {
         if (Member is null && (IsWitness ? IsOn : Server.Role is not null))
         {
-            var member = Member = new MemberState(Id, IsReplica);
+            var member = Member =
+                new MemberState(Id, IsReplica ? MemberKind.Replica : MemberKind.Voter);
             _checks = new UpstreamChecks(Id);
             (Contact, State) = (new PrimaryContact(), IsReplica ? null : _cluster.Raft.OldState());
             Later(member, _clock.Between(10, 200), () => Step(member, State, 0));
