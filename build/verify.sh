@@ -18,7 +18,7 @@ readonly MAX_MEDIAN_LINES=15
 readonly MAX_FILE_LINES=500
 readonly MAX_LINE_COLUMNS=100
 
-readonly CHECKS=(layering shim_layering banned versions function_length median_length file_length line_length
+readonly CHECKS=(layering shim_layering banned durable_files versions function_length median_length file_length line_length
     test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations test_lists analyzers format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
@@ -112,6 +112,18 @@ check_banned()
             print FILENAME ":" FNR ": Task.Delay without a comment"; bad = 1 }
         { previous = $0 } END { exit bad }' "${cs[@]}" || bad=1
     no_match '\b(Thread\.Sleep|usleep|pg_sleep)' $(sources '*.cs' -- tests) || bad=1
+    return "$bad"
+}
+
+# C# writes files through Host/Files.cs in the program, and through Storage/ everywhere else.
+# .NET's own calls do not flush, and File.Exists takes a file that it cannot look at for a missing one.
+check_durable_files()
+{
+    local bad=0
+    no_match '(^|[^.A-Za-z]|IO\.)File\.(Write|Append|Create|Move|Copy|Replace|OpenWrite)|\bDirectory\.Move|\bStreamWriter\b|\bFileMode\.(Create|Append|Truncate)' \
+        $(sources '*.cs' -- src | grep -v '/PgRaft\.Consensus/Storage/') || bad=1
+    no_match '(^|[^.A-Za-z]|IO\.)File\.Exists' $(sources '*.cs' -- src | grep -v '/PgRaft\.Cli/') || bad=1
+    no_match '\b(Dll|Library)Import\b' $(sources '*.cs' -- src/PgRaft.Cli | grep -vE '/(Libc|MappedFiles)\.cs$') || bad=1
     return "$bad"
 }
 

@@ -4,6 +4,7 @@ using System.ComponentModel;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using Npgsql;
+using PgRaft.Cli.Host;
 using PgRaft.Core;
 
 namespace PgRaft.Cli;
@@ -32,7 +33,7 @@ internal sealed class CommandException(
         NpgsqlException => new(
             ExitCode.Unfinished, "the server did not answer, and the outcome is unknown",
             "Look at \"pgraft status\".", error.GetBaseException().Message),
-        UnauthorizedAccessException => new(
+        UnauthorizedAccessException or IOException { HResult: Libc.AccessDenied } => new(
             ExitCode.Failed, error.Message,
             "Run pgraft as root or as the server's user, who needs that access in both cases."),
         IOException or Win32Exception or SocketException or CryptographicException =>

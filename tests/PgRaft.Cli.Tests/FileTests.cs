@@ -4,6 +4,8 @@ using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Setup;
 using PgRaft.Cli.Witness;
+using PgRaft.Consensus.Storage;
+using PgRaft.Core;
 
 namespace PgRaft.Cli.Tests;
 
@@ -31,6 +33,29 @@ public sealed class FileTests : IDisposable
 
         Assert.Equal(before, File.ReadAllBytes(path));
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.GroupRead, File.GetUnixFileMode(path));
+    }
+
+    [Fact]
+    public void A_file_that_cannot_be_read_is_not_taken_for_a_missing_one()
+    {
+        string loop = $"{_directory}/loop";
+        File.CreateSymbolicLink(loop, "loop");
+
+        Assert.Null(Files.TryRead($"{_directory}/missing/file"));
+        Assert.Throws<IOException>(() => Files.Read(loop));
+        Assert.Throws<IOException>(() => Files.TryRead(_directory));
+        Assert.Throws<IOException>(() => Files.Exists($"{loop}/file"));
+        Assert.Throws<IOException>(() => Files.List(loop));
+        Assert.Throws<PgraftException>(() => DurableFile.Read($"{loop}/file"));
+    }
+
+    [Fact]
+    public void A_control_file_with_a_wrong_checksum_has_no_system_identifier()
+    {
+        Directory.CreateDirectory($"{_directory}/global");
+        File.WriteAllBytes($"{_directory}/global/pg_control", new byte[8192]);
+
+        Assert.Null(new Installation(TestRun.BinDirectory).SystemId(_directory));
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 // The parts of a rewind or a copy that need no server.
+using PgRaft.Cli.Host;
 using PgRaft.Cli.Rejoin;
 
 namespace PgRaft.Cli.Tests;
@@ -73,11 +74,11 @@ public sealed class RejoinTests : IDisposable
                 + "ln -s ../kept tree/link",
             _directory);
         Assert.Contains(
-            Disk.List($"{_directory}/tree"), name => RawText.Encode(name) is [_, _, _, 0xe9]);
+            Files.Names($"{_directory}/tree"), name => RawText.Encode(name) is [_, _, _, 0xe9]);
 
         Disk.Remove($"{_directory}/tree");
 
-        Assert.Equal(["kept"], Disk.List(_directory));
+        Assert.Equal(["kept"], Files.Names(_directory));
         Assert.True(File.Exists($"{_directory}/kept/file"));
     }
 }

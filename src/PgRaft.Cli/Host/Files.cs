@@ -1,129 +1,231 @@
-// Changes of files that a power failure leaves whole or undone.
+// How the program reads files, and the one way in which it changes them: a change is whole or
+// undone after a power failure, and on disk when its call returns. A file that cannot be looked at
+// or read is an error, and never taken for a missing one. Disk.cs has the changes of whole trees.
 // Threading: one thread. Failure: IOException, which names the file.
+using System.Runtime.InteropServices;
 using System.Text;
+using static PgRaft.Cli.Host.Libc;
+using static PgRaft.Cli.Host.RawText;
 
 namespace PgRaft.Cli.Host;
 
 internal static class Files
 {
-    private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-    private const UnixFileMode ReadWrite = (UnixFileMode)0b110_110_110;
+    public const int OwnerOnly = 0b110_000_000;
+
+    private const int PrivateDirectory = 0b111_000_000;
+    private const int ReadWrite = 0b110_110_110;
+
+    // Of d_name in struct dirent.
+    private const int NameOffset = 19;
+
+    /// <summary>A link itself; null = there is nothing.</summary>
+    public static Entry? Find(string path) => TryStat(path, followsLink: false)
+        ?? (Error is NoEntry or NoDirectory ? null : throw Failure("stat", path));
+
+    public static bool Exists(string path) => Find(path) is not null;
+
+    public static bool IsLink(string path) => Find(path) is { IsLink: true };
+
+    /// <summary>By whatever links and mounts the two are reached.</summary>
+    public static bool IsSameFile(string one, string other) => one == other
+        || (TryStat(one, followsLink: true) is { } a && TryStat(other, followsLink: true) is { } b
+            && (a.Device, a.Inode) == (b.Device, b.Inode));
+
+    public static bool IsMountPoint(string path) =>
+        Stat(path).Device != Stat(ParentOf(path)).Device;
 
     public static string NearestExisting(string path) =>
         Path.Exists(path) ? path : NearestExisting(Path.GetDirectoryName(path)!);
 
-    /// <summary>Its text; empty if there is no such file.</summary>
-    public static string Read(string path) => Encoding.UTF8.GetString(ReadBytes(path));
+    public static string ReadLink(string path)
+    {
+        byte[] target = new byte[PathBytes];
+        nint length = readlink(Terminated(path), target, target.Length);
+        return length < 0 ? throw Failure("read link", path) : Decode(target.AsSpan(..(int)length));
+    }
 
-    public static void Write(string path, string text) =>
-        Write(path, Encoding.UTF8.GetBytes(text), path);
+    /// <summary>The paths of its entries, without what a new file system has.</summary>
+    public static string[] List(string directory) =>
+        [.. Names(directory).Where(n => n != "lost+found").Select(n => Path.Join(directory, n))];
+
+    /// <summary>A directory that does not exist has no entries.</summary>
+    public static List<string> Names(string path)
+    {
+        nint directory = opendir(Terminated(path));
+        if (directory == 0)
+        {
+            return Error == NoEntry ? [] : throw Failure("open directory", path);
+        }
+
+        try
+        {
+            var names = new List<string>();
+            while (readdir(directory) is not 0 and var entry)
+            {
+                names.Add(NameOf(entry));
+            }
+
+            names.RemoveAll(name => name is "." or "..");
+            return Error == 0 ? names : throw Failure("read directory", path);
+        }
+        finally
+        {
+            _ = closedir(directory);
+        }
+    }
+
+    /// <summary>Its text as UTF-8; empty if there is no such file.</summary>
+    public static string Read(string path) => Encoding.UTF8.GetString(TryReadBytes(path) ?? []);
+
+    /// <summary>Its text with every byte (see <see cref="RawText"/>); null = there is no such
+    /// file.</summary>
+    public static string? TryRead(string path) =>
+        TryReadBytes(path) is { } content ? Decode(content) : null;
+
+    /// <summary>Of a file that must exist.</summary>
+    public static byte[] ReadBytes(string path)
+    {
+        byte[] content = [];
+        WithFile(path, 0, 0, "open file", file => content = ReadRest(file, path));
+        return content;
+    }
+
+    /// <summary>A file keeps its owner, its mode and the links to it. A new one is private.
+    /// </summary>
+    public static void Write(string path, string text) => WriteLike(path, path, text);
 
     /// <summary>With the owner and the mode of another file.</summary>
     public static void WriteLike(string model, string path, string text) =>
-        Write(path, Encoding.UTF8.GetBytes(text), model);
+        WriteLike(model, path, Encode(text));
+
+    /// <summary>In place of what has that name, with the mode less the umask.</summary>
+    public static void Write(string path, byte[] content, int mode) =>
+        Replace(path, content, mode, model: null);
+
+    /// <summary>For the owner alone, whatever its mode was: it may have a password.</summary>
+    public static void WritePrivate(string path, string text) =>
+        Write(path, Encode(text), OwnerOnly);
 
     /// <summary>Changes a user's file, whatever its encoding: a character stands for a byte.
     /// </summary>
     public static void Edit(string path, Func<string, string> change)
     {
-        string before = Encoding.Latin1.GetString(ReadBytes(path));
+        string before = Encoding.Latin1.GetString(TryReadBytes(path) ?? []);
         string after = change(before);
         if (after != before)
         {
-            Write(path, Encoding.Latin1.GetBytes(after), path);
+            WriteLike(path, path, Encoding.Latin1.GetBytes(after));
         }
     }
 
     /// <summary>New text for <see cref="Edit"/>.</summary>
-    public static string AsBytes(string text) =>
-        Encoding.Latin1.GetString(Encoding.UTF8.GetBytes(text));
+    public static string AsBytes(string text) => Encoding.Latin1.GetString(Encode(text));
 
     /// <summary>One that only the server's user may enter.</summary>
     public static void CreateDirectory(string path)
     {
-        string parent = Path.GetDirectoryName(path)!;
-        if (!Directory.Exists(parent))
+        if (!Exists(ParentOf(path)))
         {
-            CreateDirectory(parent);
+            CreateDirectory(ParentOf(path));
         }
 
-        if (!Libc.MayWrite(path))
+        if (!MayWrite(path))
         {
-            Owner.ChangeIn(parent, () =>
+            ChangeEntry(path, () =>
             {
-                Directory.CreateDirectory(path, Private | UnixFileMode.UserExecute);
+                Disk.MakeDirectory(path, PrivateDirectory);
                 if (Owner.Assumed is { } owner)
                 {
-                    Libc.GiveTo(path, owner);
+                    GiveTo(path, owner);
                 }
             });
         }
 
-        File.SetUnixFileMode(path, Private | UnixFileMode.UserExecute);
+        Disk.SetMode(path, PrivateDirectory);
     }
 
     public static void Rename(string from, string to) =>
-        Owner.ChangeIn(Path.GetDirectoryName(to)!, () => Libc.Rename(from, to));
+        ChangeEntry(to, () => Disk.Rename(from, to));
 
-    /// <summary>Its entries, without what a new file system has.</summary>
-    public static string[] List(string directory) => Directory.Exists(directory)
-        ? [.. Directory.GetFileSystemEntries(directory)
-            .Where(path => Path.GetFileName(path) != "lost+found")]
-        : [];
-
-    /// <summary>Follows no link.</summary>
+    /// <summary>A file, a link, or a directory with all in it; or nothing. Follows no link.
+    /// </summary>
     public static void Delete(string path)
     {
-        if (Directory.Exists(path) && new FileInfo(path).LinkTarget is null)
+        if (Find(path) is not { } entry)
         {
-            Array.ForEach(Directory.GetFileSystemEntries(path), Delete);
-            Owner.ChangeIn(Path.GetDirectoryName(path)!, () => Directory.Delete(path));
+            // An earlier call may have been cut short before its flush.
+            if (MayWrite(ParentOf(path)))
+            {
+                SyncDirectory(ParentOf(path));
+            }
+
+            return;
         }
-        else
+
+        // The contents go with the owner's rights, even where the entry itself needs root's.
+        foreach (string name in entry.IsDirectory ? Names(path) : [])
         {
-            File.Delete(path);
+            Disk.Remove($"{path}/{name}");
         }
+
+        ChangeEntry(path, () => Disk.RemoveEntry(path, entry));
     }
 
-    public static bool IsMountPoint(string path) =>
-        Libc.Stat(path).Device != Libc.Stat(Path.GetDirectoryName(path)!).Device;
-
-    private static byte[] ReadBytes(string path)
+    private static byte[]? TryReadBytes(string path)
     {
         try
         {
-            return File.ReadAllBytes(path);
+            return ReadBytes(path);
         }
-        catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        catch (IOException e) when (e.HResult is NoEntry or NoDirectory)
         {
-            return [];
+            return null;
         }
     }
 
-    private static void Write(string path, byte[] content, string model)
+    private static void WriteLike(string model, string path, byte[] content) =>
+        Replace(RealPath(path), content, OwnerOnly, Find(RealPath(model)));
+
+    private static void Replace(string path, byte[] content, int mode, Entry? model)
     {
-        string target = Libc.RealPath(path);
-        string fresh = $"{target}.pgraft-new";
-        File.Delete(fresh);
-        var options = new FileStreamOptions
+        // One that is left over may have another mode.
+        string fresh = $"{path}.pgraft-new";
+        _ = unlink(Terminated(fresh));
+        WithFile(fresh, WriteOnly | CreateNew, mode, "create file", file =>
         {
-            Mode = FileMode.CreateNew,
-            Access = FileAccess.Write,
-            UnixCreateMode = Private,
-        };
-        using (var file = new FileStream(fresh, options))
-        {
-            file.Write(content);
-            if (File.Exists(model))
+            WriteAll(file, content, fresh);
+            if (model is not null)
             {
-                var (user, group, _, _) = Libc.Stat(model);
-                File.SetUnixFileMode(file.SafeFileHandle, File.GetUnixFileMode(model) & ReadWrite);
-                Owner.AsCaller(() => Libc.TryGiveTo(file.SafeFileHandle, user, group));
+                Check(fchmod(file, model.Mode & ReadWrite), "change the permissions of", fresh);
+                _ = Owner.AsCaller(() => fchown(file, model.UserId, model.GroupId));
             }
 
-            file.Flush(flushToDisk: true);
+            Check(fsync(file), "write file", fresh);
+        });
+        Rename(fresh, path);
+    }
+
+    private static void ChangeEntry(string path, Action change)
+    {
+        if (Owner.Assumed is not null)
+        {
+            Owner.ChangeIn(ParentOf(path), change);
+            return;
         }
 
-        Rename(fresh, target);
+        change();
+        SyncDirectory(ParentOf(path));
+    }
+
+    private static string NameOf(nint entry)
+    {
+        var name = new List<byte>();
+        while (Marshal.ReadByte(entry, NameOffset + name.Count) is not 0 and var next)
+        {
+            name.Add(next);
+        }
+
+        return Decode([.. name]);
     }
 }

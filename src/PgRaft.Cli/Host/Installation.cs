@@ -4,7 +4,7 @@ using System.Text.RegularExpressions;
 
 namespace PgRaft.Cli.Host;
 
-internal sealed partial record Installation(string BinDirectory)
+internal sealed partial record Installation(string BinDirectory) : IToolRunner
 {
     public static Installation Find(LocalServer server, int major)
     {
@@ -32,14 +32,25 @@ internal sealed partial record Installation(string BinDirectory)
     public ProgramResult TrySetting(LocalServer server, string name, params string[] options) =>
         Programs.TryRun(PathOf("postgres"), ["-C", name, "-D", server.Config, .. options]);
 
-    /// <summary>A line of pg_controldata; null = it cannot be read.</summary>
-    public string? Control(string dataDirectory, string label) => Programs
-        .TryRun(PathOf("pg_controldata"), [dataDirectory]).Output.Split('\n')
-        .FirstOrDefault(line => line.StartsWith($"{label}:", StringComparison.Ordinal))
-        ?[(label.Length + 1)..].Trim();
+    /// <summary>A line of pg_controldata; null = the control file is missing or damaged.</summary>
+    public string? Control(string dataDirectory, string label) =>
+        ControlFile.Read(this, dataDirectory)?.Field(label);
 
     public string? SystemId(string dataDirectory) =>
         Control(dataDirectory, "Database system identifier");
+
+    public string Run(Tool tool) => Run(tool, isProgress: null);
+
+    /// <param name="tool">It runs as the server's user.</param>
+    /// <param name="isProgress">Gets each line of standard error; true drops the line.</param>
+    public string Run(Tool tool, Func<string, bool>? isProgress)
+    {
+        var result = Programs.TryRun(
+            tool.Path ?? PathOf(tool.Name), tool.Arguments, isProgress: isProgress,
+            variables: tool.Environment);
+        return Programs.Checked(tool.Name, result)
+            + (tool.AnswersWithWarnings ? $"\n{result.Errors}" : "");
+    }
 
     [GeneratedRegex("[0-9]+")]
     private static partial Regex Number();

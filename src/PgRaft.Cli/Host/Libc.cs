@@ -1,82 +1,266 @@
-// What .NET has no calls for: owners, users, and flushing a directory.
-// Threading: one thread; the user database answers in static memory. Failure: IOException.
+// The program's calls of the C library. The numbers are Linux's, and the same on x86-64 and arm64.
+// Threading: one thread; the user database answers in static memory.
+// Failure: the declarations fail as in C; all else throws IOException with errno as its HResult.
 using System.Runtime.InteropServices;
-using System.Text;
+using static PgRaft.Cli.Host.RawText;
 
 namespace PgRaft.Cli.Host;
 
 internal sealed record User(string Name, uint Id, uint GroupId);
 
+/// <summary>What the file system says about a file.</summary>
+internal sealed record Entry(
+    int Mode, uint UserId, uint GroupId, ulong Inode, long Size, (uint, uint) Device)
+{
+    public bool IsPlainFile => (Mode & 0xf000) == 0x8000;
+
+    public bool IsDirectory => (Mode & 0xf000) == 0x4000;
+
+    public bool IsLink => (Mode & 0xf000) == 0xa000;
+
+    public int Permissions => Mode & 0b111_111_111;
+}
+
 internal static class Libc
 {
-    private const int CurrentDirectory = -100;
-    private const int CloseOnExec = 0x80000;
+    public const int CurrentDirectory = -100;
+    public const int WriteOnly = 1;
+    public const int CreateNew = 0xc0;
+    public const int CloseOnExec = 0x80000;
+    public const int NoEntry = 2;
+    public const int AccessDenied = 13;
+    public const int AlreadyThere = 17;
+    public const int NoDirectory = 20;
+    public const int PathBytes = 4096;
+
+    private const int NoFollow = 0x100;
     private const uint BasicStats = 0x7ff;
-    private const uint TypeMask = 0xf000;
-    private const uint PlainFile = 0x8000;
+
+    public static int Error => Marshal.GetLastPInvokeError();
+
+    public static IOException Failure(string action, string name) =>
+        new($"could not {action} \"{name}\": {Marshal.GetLastPInvokeErrorMessage()}", Error);
+
+    public static void Check(long result, string action, string name)
+    {
+        if (result < 0)
+        {
+            throw Failure(action, name);
+        }
+    }
 
     public static User? FindUser(uint id) => ReadUser(getpwuid(id));
 
-    public static User? FindUser(string name) => ReadUser(getpwnam(Text(name)));
+    public static User? FindUser(string name) => ReadUser(getpwnam(Terminated(name)));
 
-    /// <summary>struct statx is the same on every processor, unlike struct stat.</summary>
-    public static (uint UserId, uint GroupId, (uint, uint) Device, bool IsPlainFile) Stat(
-        string path)
+    public static Entry Stat(string path) =>
+        TryStat(path, followsLink: true) ?? throw Failure("look at", path);
+
+    /// <summary>Null = see <see cref="Error"/>. struct statx is the same on every processor, unlike
+    /// struct stat.</summary>
+    public static Entry? TryStat(string path, bool followsLink)
     {
         uint[] words = new uint[64];
-        Check(statx(CurrentDirectory, Text(path), 0, BasicStats, words), $"look at \"{path}\"");
-        return (words[5], words[6], (words[34], words[35]), (words[7] & TypeMask) == PlainFile);
+        ulong Wide(int index) => ((ulong)words[index + 1] << 32) | words[index];
+
+        int flags = followsLink ? 0 : NoFollow;
+        return statx(CurrentDirectory, Terminated(path), flags, BasicStats, words) != 0
+            ? null
+            : new(
+                (int)(words[7] & 0xffff), words[5], words[6], Wide(8), (long)Wide(10),
+                (words[34], words[35]));
     }
 
     public static void TakeGroupsOf(User user)
     {
-        Check(initgroups(Text(user.Name), user.GroupId), $"take the groups of {user.Name}");
-        Check(setegid(user.GroupId), $"take the group of {user.Name}");
+        Check(initgroups(Terminated(user.Name), user.GroupId), "take the groups of", user.Name);
+        Check(setegid(user.GroupId), "take the group of", user.Name);
     }
 
-    public static void ActAs(uint userId) => Check(seteuid(userId), $"act as user {userId}");
+    public static void ActAs(uint userId) => Check(seteuid(userId), "act as user", $"{userId}");
 
     /// <summary>With no way back to root.</summary>
     public static void Remain(User user)
     {
         ActAs(0);
-        Check(setgid(user.GroupId), $"take the group of {user.Name}");
-        Check(setuid(user.Id), $"become {user.Name}");
+        Check(setgid(user.GroupId), "take the group of", user.Name);
+        Check(setuid(user.Id), "become", user.Name);
     }
 
     public static void GiveTo(string path, User user) =>
-        Check(lchown(Text(path), user.Id, user.GroupId), $"give \"{path}\" to {user.Name}");
-
-    public static bool TryGiveTo(SafeHandle file, uint userId, uint groupId) =>
-        fchown((int)file.DangerousGetHandle(), userId, groupId) == 0;
+        Check(lchown(Terminated(path), user.Id, user.GroupId), "change the owner of", path);
 
     /// <summary>For native libraries only, once .NET has made its own copy of the environment.
     /// </summary>
     public static void SetVariable(string name, string value) =>
-        Check(setenv(Text(name), Text(value), 1), $"set {name}");
+        Check(setenv(Terminated(name), Terminated(value), 1), "set", name);
 
-    public static bool MayWrite(string path) => euidaccess(Text(path), 2) == 0;
+    public static bool MayWrite(string path) => euidaccess(Terminated(path), 2) == 0;
 
-    /// <summary>Without links, as far as it exists.</summary>
+    /// <summary>Absolute, and without links as far as it exists.</summary>
     public static string RealPath(string path)
     {
-        byte[] real = new byte[4096];
-        string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        return realpath(Text(full), real) != 0
-            ? Encoding.UTF8.GetString(real, 0, Array.IndexOf(real, (byte)0))
-            : Path.Combine(RealPath(Path.GetDirectoryName(full)!), Path.GetFileName(full));
+        byte[] real = new byte[PathBytes];
+        if (realpath(Terminated(path), real) != 0)
+        {
+            return Decode(real.AsSpan(..Array.IndexOf(real, (byte)0)));
+        }
+
+        string name = path.TrimEnd('/');
+        return name is "" or "."
+            ? throw Failure("look at", path)
+            : Path.GetFullPath(Path.Join(RealPath(ParentOf(name)), Path.GetFileName(name)));
     }
 
-    public static void Rename(string from, string to) =>
-        Check(rename(Text(from), Text(to)), $"rename \"{from}\" to \"{to}\"");
+    public static string ParentOf(string path) =>
+        Path.GetDirectoryName(path) is { Length: > 0 } parent ? parent : ".";
 
-    public static void SyncDirectory(string path)
+    public static void SyncDirectory(string path) =>
+        WithFile(path, 0, 0, "open directory", file => Check(fsync(file), "flush", path));
+
+    public static void WithFile(string path, int flags, int mode, string action, Action<int> use)
     {
-        int directory = open(Text(path), CloseOnExec);
-        Check(directory, $"open \"{path}\"");
-        Check(fsync(directory), $"flush \"{path}\"");
-        Check(close(directory), $"close \"{path}\"");
+        int file = open(Terminated(path), flags | CloseOnExec, mode);
+        Check(file, action, path);
+        try
+        {
+            use(file);
+        }
+        catch (IOException)
+        {
+            _ = close(file);
+            throw;
+        }
+
+        Check(close(file), "close", path);
     }
+
+    public static byte[] ReadRest(int file, string name)
+    {
+        using var content = new MemoryStream();
+        byte[] part = new byte[65536];
+        while (read(file, part, part.Length) is not 0 and var size)
+        {
+            content.Write(part, 0, size > 0 ? (int)size : throw Failure("read file", name));
+        }
+
+        return content.ToArray();
+    }
+
+    public static void WriteAll(int file, byte[] content, string name)
+    {
+        while (content.Length > 0)
+        {
+            nint size = write(file, content, content.Length);
+            content = size >= 0 ? content[(int)size..] : throw Failure("write file", name);
+        }
+    }
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int open(byte[] path, int flags, int mode);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern nint read(int file, [Out] byte[] bytes, nint count);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern nint write(int file, byte[] bytes, nint count);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern long lseek(int file, long offset, int whence);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int fsync(int file);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int syncfs(int file);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int close(int file);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern nint opendir(byte[] path);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern nint readdir(nint directory);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int closedir(nint directory);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern nint readlink(byte[] path, [Out] byte[] target, nint size);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int symlink(byte[] target, byte[] path);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int mkdir(byte[] path, int mode);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int rmdir(byte[] path);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int unlink(byte[] path);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int chmod(byte[] path, int mode);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int rename(byte[] from, byte[] to);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int renameat2(int fromAt, byte[] from, int toAt, byte[] to, uint flags);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int memfd_create(byte[] name, int flags);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int pipe2([Out] int[] ends, int flags);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int poll([In, Out] int[] files, nuint count, int timeoutMs);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int waitpid(int process, out int status, int options);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int kill(int process, int signal);
+
+    [DllImport("libc")]
+    public static extern int getpgid(int process);
+
+    [DllImport("libc")]
+    public static extern int sigpending([Out] ulong[] signals);
+
+    [DllImport("libc")]
+    public static extern int posix_spawn(
+        out int process, byte[] path, ulong[] actions, ulong[] attributes, nint[] arguments,
+        nint[] environment);
+
+    [DllImport("libc")]
+    public static extern int posix_spawn_file_actions_init([Out] ulong[] actions);
+
+    [DllImport("libc")]
+    public static extern int posix_spawn_file_actions_adddup2(
+        [In, Out] ulong[] actions, int file, int number);
+
+    [DllImport("libc")]
+    public static extern int posix_spawn_file_actions_destroy([In, Out] ulong[] actions);
+
+    [DllImport("libc")]
+    public static extern int posix_spawnattr_init([Out] ulong[] attributes);
+
+    [DllImport("libc")]
+    public static extern int posix_spawnattr_setflags([In, Out] ulong[] attributes, short flags);
+
+    [DllImport("libc")]
+    public static extern int posix_spawnattr_setsigdefault(
+        [In, Out] ulong[] attributes, ulong[] signals);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int fchmod(int file, int mode);
+
+    [DllImport("libc", SetLastError = true)]
+    public static extern int fchown(int file, uint user, uint group);
 
     // struct passwd begins with two pointers.
     private static User? ReadUser(nint entry) => entry == 0 ? null : new(
@@ -84,24 +268,17 @@ internal static class Libc
         (uint)Marshal.ReadInt32(entry, 2 * nint.Size),
         (uint)Marshal.ReadInt32(entry, (2 * nint.Size) + sizeof(uint)));
 
-    private static byte[] Text(string text) => Encoding.UTF8.GetBytes(text + '\0');
+    [DllImport("libc", SetLastError = true)]
+    private static extern int statx(int at, byte[] path, int flags, uint mask, [Out] uint[] found);
 
-    private static void Check(int result, string action)
-    {
-        if (result < 0)
-        {
-            throw new IOException($"could not {action}: {Marshal.GetLastPInvokeErrorMessage()}");
-        }
-    }
+    [DllImport("libc", SetLastError = true)]
+    private static extern nint realpath(byte[] path, [Out] byte[] real);
 
     [DllImport("libc", SetLastError = true)]
     private static extern nint getpwuid(uint id);
 
     [DllImport("libc", SetLastError = true)]
     private static extern nint getpwnam(byte[] name);
-
-    [DllImport("libc", SetLastError = true)]
-    private static extern int statx(int at, byte[] path, int flags, uint mask, [Out] uint[] found);
 
     [DllImport("libc", SetLastError = true)]
     private static extern int initgroups(byte[] user, uint group);
@@ -122,25 +299,7 @@ internal static class Libc
     private static extern int lchown(byte[] path, uint user, uint group);
 
     [DllImport("libc", SetLastError = true)]
-    private static extern int fchown(int file, uint user, uint group);
-
-    [DllImport("libc", SetLastError = true)]
     private static extern int euidaccess(byte[] path, int mode);
-
-    [DllImport("libc", SetLastError = true)]
-    private static extern nint realpath(byte[] path, [Out] byte[] real);
-
-    [DllImport("libc", SetLastError = true)]
-    private static extern int rename(byte[] from, byte[] to);
-
-    [DllImport("libc", SetLastError = true)]
-    private static extern int open(byte[] path, int flags);
-
-    [DllImport("libc", SetLastError = true)]
-    private static extern int fsync(int file);
-
-    [DllImport("libc", SetLastError = true)]
-    private static extern int close(int file);
 
     [DllImport("libc", SetLastError = true)]
     private static extern int setenv(byte[] name, byte[] value, int overwrite);

@@ -7,6 +7,7 @@
 // Threading: one thread. Failure: IOException, or as the runner; the caller removes the directory.
 using System.Globalization;
 using System.Text.RegularExpressions;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 
@@ -33,19 +34,19 @@ internal static partial class BaseBackup
     {
         Disk.MakeDirectory(directory, 0b111_000_000);
         source.Run(command.ToolFor(directory, source.ConnInfo));
-        if (Disk.IsLink(directory) || Disk.IsLink($"{directory}/{Wal.Directory}")
+        if (Files.IsLink(directory) || Files.IsLink($"{directory}/{Wal.Directory}")
             || Layout.FindUnknownLink(directory) is not null)
         {
             throw new IOException("the clone command has left links in place of directories");
         }
 
         // Without a label, files that were copied from a running server would pass for whole.
-        if (Essentials.FirstOrDefault(name => !Disk.Exists($"{directory}/{name}")) is { } missing)
+        if (Essentials.FirstOrDefault(name => !Files.Exists($"{directory}/{name}")) is { } missing)
         {
             throw new IOException($"the clone command has left no base backup: it lacks {missing}");
         }
 
-        var label = LabelFields().Match(Disk.ReadText($"{directory}/backup_label")!);
+        var label = LabelFields().Match(Files.TryRead($"{directory}/backup_label")!);
         var control = source.ReadControl(directory);
         if (!label.Success || control is null)
         {
@@ -59,7 +60,7 @@ internal static partial class BaseBackup
         var found = Identity.Of(control.SystemId, timeline, Wal.ReadHistory(directory, timeline));
         return FindDifference(found, lsn, source.Identity, source.History) is { } difference
             ? throw new OtherDataException(directory, difference)
-            : Disk.Exists($"{directory}/{Wal.Directory}/{label.Groups[1].Value}");
+            : Files.Exists($"{directory}/{Wal.Directory}/{label.Groups[1].Value}");
     }
 
     /// <summary>As a clause; null = the primary's history goes through the backup.</summary>

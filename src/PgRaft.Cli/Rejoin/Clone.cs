@@ -3,6 +3,7 @@
 // The old data stays until the copy is complete, checked and in place; also what a rewind that
 // failed has left of it. WAL and tablespaces that lie elsewhere are copied beside the old ones.
 // Threading: one thread. Failure: IOException, to be tried again; the unfinished copy is removed.
+using PgRaft.Cli.Host;
 using static PgRaft.Cli.Rejoin.Exchange;
 
 namespace PgRaft.Cli.Rejoin;
@@ -49,13 +50,13 @@ internal sealed class Clone(TaskSettings settings, Places places)
     // Beside a stub the old data is in Old, or in Copy if the rewind was all but finished.
     private static void MakeRoom()
     {
-        if (IsStub && !Disk.Exists(Aside))
+        if (IsStub && !Files.Exists(Aside))
         {
-            if (Disk.Exists(Old))
+            if (Files.Exists(Old))
             {
                 Disk.Rename(Old, Aside);
             }
-            else if (Disk.ReadText($"{Copy}/backup_label")?.Contains(Rewind.Label) == true)
+            else if (Files.TryRead($"{Copy}/backup_label")?.Contains(Rewind.Label) == true)
             {
                 Disk.Rename(Copy, Aside);
             }
@@ -115,7 +116,7 @@ internal sealed class Clone(TaskSettings settings, Places places)
                 "the clone command's backup needs WAL from an archive; set restore_command");
         }
 
-        if (places.Of(Copy) is not [] || Disk.ReadText($"{Copy}/tablespace_map") is [_, ..])
+        if (places.Of(Copy) is not [] || Files.TryRead($"{Copy}/tablespace_map") is [_, ..])
         {
             throw new IOException(
                 "the clone command's backup has tablespaces that the primary has not; "
@@ -129,10 +130,10 @@ internal sealed class Clone(TaskSettings settings, Places places)
             // It may be on another disk.
             Disk.MakeDirectory(wal);
             Disk.MakeDirectory($"{wal}/archive_status");
-            foreach (string name in Disk.List(Restored).Where(n => Wal.TimelineOf(n) is not null))
+            foreach (string name in Files.Names(Restored).Where(n => Wal.TimelineOf(n) is not null))
             {
                 TaskRunner.ThrowIfStopped();
-                Disk.Create($"{wal}/{name}", Disk.Read($"{Restored}/{name}"));
+                Disk.Create($"{wal}/{name}", Files.ReadBytes($"{Restored}/{name}"));
             }
 
             Disk.Remove(Restored);

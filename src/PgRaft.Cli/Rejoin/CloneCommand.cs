@@ -3,6 +3,7 @@
 // word, whether it is typed in quotes or not.
 // Threading: immutable. Failure: none. The command may have a secret, so no message quotes it.
 using System.Text;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 

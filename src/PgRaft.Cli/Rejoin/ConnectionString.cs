@@ -6,6 +6,7 @@
 // connection's options, which come first.
 // Threading: immutable. Failure: FormatException, which does not quote the string.
 using System.Text;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 

@@ -12,6 +12,7 @@
 // Threading: one thread. Failure: as Disk, to be tried again; what was exchanged stays so. A file
 // system that cannot exchange, such as NFS, leaves a moment without the entry.
 using System.Globalization;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 
@@ -32,7 +33,7 @@ internal sealed class Exchange(Places places)
     private const string TemporaryStatistics = "pg_stat_tmp";
 
     /// <summary>Whether the data directory has a stub only.</summary>
-    public static bool IsStub => !Disk.Exists("pg_xact");
+    public static bool IsStub => !Files.Exists("pg_xact");
 
     /// <summary>Whether an entry of the data directory is PostgreSQL's data. All others stay.
     /// </summary>
@@ -46,7 +47,7 @@ internal sealed class Exchange(Places places)
     /// <see cref="Old"/> then.</summary>
     public static void Run()
     {
-        if (Disk.ReadText(List) is not { } list)
+        if (Files.TryRead(List) is not { } list)
         {
             return;
         }
@@ -59,7 +60,7 @@ internal sealed class Exchange(Places places)
             PutInPlace(line[1], inode: line[0]);
         }
 
-        foreach (string name in Disk.List(".").Where(IsData).Except(lines.Select(line => line[1])))
+        foreach (string name in Files.Names(".").Where(IsData).Except(lines.Select(l => l[1])))
         {
             Disk.Rename(name, $"{Old}/{name}");
         }
@@ -73,7 +74,7 @@ internal sealed class Exchange(Places places)
     {
         places.Of(Copy).ForEach(place => Disk.SyncFileSystem(place.Path));
         Disk.SyncFileSystem(Copy);
-        Disk.WriteText(List, string.Concat(Disk.List(Copy).Where(IsData)
+        Files.WritePrivate(List, string.Concat(Files.Names(Copy).Where(IsData)
             .Select(name => $"{InodeOf($"{Copy}/{name}")} {name}\n")));
     }
 
@@ -87,7 +88,7 @@ internal sealed class Exchange(Places places)
         Disk.MakeDirectory($"{Copy}/pg_tblspc");
         foreach (string name in (string[])["PG_VERSION", ControlFile.Name])
         {
-            Disk.Write($"{Copy}/{name}", Disk.Read(name), Disk.FileMode);
+            Files.Write($"{Copy}/{name}", Files.ReadBytes(name), Disk.FileMode);
         }
 
         places.Of(".").ForEach(place => Disk.SetLink($"{Copy}/{place.Link}", place.Target));
@@ -98,7 +99,7 @@ internal sealed class Exchange(Places places)
     /// where the rest is.</summary>
     public void RemoveLeftovers()
     {
-        Disk.RemoveDurably(List);
+        Files.Delete(List);
         places.EmptyUnused(places.Of(Old));
         Disk.Remove(Old);
         Disk.Remove(Copy);
@@ -115,7 +116,7 @@ internal sealed class Exchange(Places places)
     }
 
     private static string? InodeOf(string path) =>
-        Disk.Find(path)?.Inode.ToString(CultureInfo.InvariantCulture);
+        Files.Find(path)?.Inode.ToString(CultureInfo.InvariantCulture);
 
     private static void PutInPlace(string name, string inode)
     {
@@ -127,7 +128,7 @@ internal sealed class Exchange(Places places)
         }
 
         // Release 1.1 listed more than the data.
-        if (!Disk.Exists(copied) || !IsData(name))
+        if (!Files.Exists(copied) || !IsData(name))
         {
             return;
         }

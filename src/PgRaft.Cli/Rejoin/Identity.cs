@@ -5,6 +5,7 @@
 // before any of the old data is given up.
 // Threading: immutable. Failure: what cannot be read is not known, and matches nothing.
 using System.Text.Json;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 

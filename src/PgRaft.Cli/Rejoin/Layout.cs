@@ -5,6 +5,7 @@
 // Threading: one thread. Failure: what cannot be looked at is an obstacle too.
 using System.Text;
 using System.Text.RegularExpressions;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 
@@ -14,16 +15,16 @@ internal sealed partial class Layout(TaskSettings settings, Places places)
     private const string Cannot = "so the data cannot be replaced";
 
     /// <summary>PostgreSQL's programs copy and rewind no other link than pg_wal.</summary>
-    public static string? FindUnknownLink(string directory) => Disk.List(directory).Find(
+    public static string? FindUnknownLink(string directory) => Files.Names(directory).Find(
         name => Exchange.IsData(name) && name != Wal.Directory
-            && Disk.IsLink($"{directory}/{name}"));
+            && Files.IsLink($"{directory}/{name}"));
 
     /// <summary>With what to do; null = there is none.</summary>
     public string? FindObstacle()
     {
         try
         {
-            return FindObstacle(Disk.RealPath("."), places.Of("."));
+            return FindObstacle(Libc.RealPath("."), places.Of("."));
         }
         catch (IOException e)
         {
@@ -34,7 +35,7 @@ internal sealed partial class Layout(TaskSettings settings, Places places)
     private string? FindObstacle(string data, List<Place> own)
     {
         bool IsReplaced(string path) => Exchange.IsData(EntryOf(data, path))
-            || own.Any(place => places.IsOwnEntry(place, EntryOf(Disk.RealPath(place.Path), path)));
+            || own.Any(place => places.IsOwnEntry(place, EntryOf(Libc.RealPath(place.Path), path)));
 
         return MountPoints().FirstOrDefault(IsReplaced) is { } mount
                 ? $"{(EntryOf(data, mount) == "" ? mount : mount[(data.Length + 1)..])} in the "
@@ -43,9 +44,9 @@ internal sealed partial class Layout(TaskSettings settings, Places places)
             : FindUnknownLink(".") is { } link
                 ? $"{link} in the data directory is a link, {Cannot}; only pg_wal and tablespaces "
                     + "may lie elsewhere"
-            : IsReplaced(Disk.RealPath(settings.MemberDirectory))
+            : IsReplaced(Libc.RealPath(settings.MemberDirectory))
                 ? $"pgraft.data_dir lies in one of PostgreSQL's own directories, {Cannot}; move it"
-            : own.Find(place => IsReplaced(Disk.RealPath(place.Path))) is { } inside
+            : own.Find(place => IsReplaced(Libc.RealPath(place.Path))) is { } inside
                 ? $"{inside.Link} leads into one of PostgreSQL's own directories, {Cannot}; "
                     + $"move {inside.Path}"
             : null;
@@ -61,7 +62,7 @@ internal sealed partial class Layout(TaskSettings settings, Places places)
     }
 
     // A bind mount has the device of what is around it, so the kernel's list is read.
-    private static IEnumerable<string> MountPoints() => (Disk.ReadText(Mounts) ?? "").Split('\n')
+    private static IEnumerable<string> MountPoints() => (Files.TryRead(Mounts) ?? "").Split('\n')
         .Select(line => line.Split(' ')).Where(fields => fields.Length > 1)
         .Select(fields => Escape().Replace(
             fields[1], code => Encoding.ASCII.GetString([Convert.ToByte(code.Value[1..], 8)])));

@@ -9,6 +9,7 @@
 // their own, to which the link then leads.
 // Threading: one thread. Failure: as Disk.
 using System.Text.RegularExpressions;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 
@@ -30,10 +31,10 @@ internal sealed partial class Places(TaskSettings settings)
     /// <summary>Those of the data in a directory.</summary>
     public List<Place> Of(string directory) =>
     [
-        .. Disk.List($"{directory}/pg_tblspc").Where(oid => oid.All(char.IsAsciiDigit))
+        .. Files.Names($"{directory}/pg_tblspc").Where(oid => oid.All(char.IsAsciiDigit))
             .Select(oid => $"pg_tblspc/{oid}").Append(Wal.Directory)
-            .Where(link => Disk.IsLink($"{directory}/{link}"))
-            .Select(link => Resolve(link, Disk.ReadLink($"{directory}/{link}"))),
+            .Where(link => Files.IsLink($"{directory}/{link}"))
+            .Select(link => Resolve(link, Files.ReadLink($"{directory}/{link}"))),
     ];
 
     /// <summary>A copy's directory goes too, unless somebody has put something in it.</summary>
@@ -57,7 +58,7 @@ internal sealed partial class Places(TaskSettings settings)
     {
         var inUse = Of(".");
         foreach (var place in places.Where(place => !inUse.Any(
-            other => other.IsWal == place.IsWal && Disk.IsSameFile(other.Path, place.Path))))
+            other => other.IsWal == place.IsWal && Files.IsSameFile(other.Path, place.Path))))
         {
             Empty(place);
         }
@@ -74,13 +75,13 @@ internal sealed partial class Places(TaskSettings settings)
         foreach (int number in Enumerable.Range(1, MostCopies))
         {
             var place = new Place("", "", $"{start}{number}", isWal);
-            if (taken.Any(other => Disk.IsSameFile(other.Path, place.Path)))
+            if (taken.Any(other => Files.IsSameFile(other.Path, place.Path)))
             {
                 continue;
             }
 
             Empty(place);
-            if (!Disk.Exists(place.Path))
+            if (!Files.Exists(place.Path))
             {
                 taken.Add(place);
                 return place.Path;
@@ -106,7 +107,7 @@ internal sealed partial class Places(TaskSettings settings)
     {
         string link = $"{directory}/{place.Link}";
         Move(place, IsolationOf(place), place.Path);
-        if (Disk.IsLink(link))
+        if (Files.IsLink(link))
         {
             Disk.SetLink(link, place.Target);
         }
@@ -120,7 +121,7 @@ internal sealed partial class Places(TaskSettings settings)
         bool isWal = link == Wal.Directory;
         string path = target.StartsWith('/')
             ? target
-            : Disk.RealPath($"{settings.Data}/{(isWal ? "" : "pg_tblspc/")}{target}");
+            : Libc.RealPath($"{settings.Data}/{(isWal ? "" : "pg_tblspc/")}{target}");
         return new(link, target, $"/{path[1..].TrimEnd('/')}", isWal);
     }
 
@@ -129,7 +130,7 @@ internal sealed partial class Places(TaskSettings settings)
         $"{place.Path}/pgraft.{settings.NodeId}.rewind{(place.IsWal ? "_wal" : "")}";
 
     private IEnumerable<string> OwnEntries(Place place, string directory) =>
-        Disk.List(directory).Where(name => IsOwnEntry(place, name));
+        Files.Names(directory).Where(name => IsOwnEntry(place, name));
 
     private void Move(Place place, string from, string to)
     {

@@ -4,6 +4,7 @@
 // Failure: while the old data is in place the task is given up, so that the member votes again and
 // can show the reason. After that it is tried until it succeeds or somebody stops the server.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 
@@ -48,7 +49,8 @@ internal sealed class RejoinTask
     {
         (_settings, _runner, _places) = (settings, new(settings.BinDirectory), new(settings));
         (_exchange, _rewind) = (new(_places), new(settings, _runner, _places));
-        string[] fields = RawText.Decode(Disk.Read(PathOf("rejoin"))).TrimEnd('\n').Split(' ', 2);
+        string[] fields =
+            RawText.Decode(Files.ReadBytes(PathOf("rejoin"))).TrimEnd('\n').Split(' ', 2);
         (_stage, _source) = (Enum.Parse<TaskStage>(fields[0], ignoreCase: true), fields[1]);
     }
 
@@ -104,11 +106,11 @@ internal sealed class RejoinTask
         if (stage == TaskStage.Done)
         {
             Disk.Remove(PathOf("rejoin.failed"));
-            Disk.RemoveDurably(PathOf("rejoin"));
+            Files.Delete(PathOf("rejoin"));
         }
         else
         {
-            Disk.WriteText(PathOf("rejoin"), $"{NameOf(stage)} {_source}\n");
+            Files.WritePrivate(PathOf("rejoin"), $"{NameOf(stage)} {_source}\n");
         }
 
         _stage = stage;
@@ -133,7 +135,7 @@ internal sealed class RejoinTask
         if (finder.Find(_source, mayBeLater: !IsUnchanged, out _refusal) is not { } source)
         {
             // Unless the data was being set aside before a crash, it is still in place.
-            return _stage == TaskStage.Aside && !Disk.Exists(Exchange.Old)
+            return _stage == TaskStage.Aside && !Files.Exists(Exchange.Old)
                 ? TaskStage.Rewind
                 : _stage;
         }
@@ -152,11 +154,11 @@ internal sealed class RejoinTask
     private void InheritRestart(ulong lsn)
     {
         const string Name = "restarted_lsn";
-        if (Disk.ReadText(_settings.NextRecord) is { } text && JsonNode.Parse(text) is { } record
+        if (Files.TryRead(_settings.NextRecord) is { } text && JsonNode.Parse(text) is { } record
             && ((ulong?)record[Name] ?? 0) != lsn)
         {
             record[Name] = lsn;
-            Disk.WriteText(_settings.NextRecord, record.ToJsonString());
+            Files.WritePrivate(_settings.NextRecord, record.ToJsonString());
         }
     }
 
@@ -184,7 +186,7 @@ internal sealed class RejoinTask
                     (e as ToolException)?.Cause ?? (e as OtherDataException)?.Cause ?? e.Message;
                 _refusal = "the primary's data could not be copied: "
                     + cause[..Math.Min(cause.Length, ErrorLength)]
-                    + (Disk.Exists(Exchange.Aside)
+                    + (Files.Exists(Exchange.Aside)
                         ? $"; if there is no room, remove {Exchange.Aside} in the data directory"
                         : "");
             }
@@ -196,16 +198,21 @@ internal sealed class RejoinTask
     // The data has the primary's timelines now, and the member remembers that.
     private void PutInPlace()
     {
-        Disk.CreateEmpty("standby.signal");
-        Disk.RemoveDurably(PathOf("wal_mark"));
+        // One that exists stays: it may be root's.
+        if (!Files.Exists("standby.signal"))
+        {
+            Files.Write("standby.signal", [], Disk.FileMode);
+        }
+
+        Files.Delete(PathOf("wal_mark"));
         Exchange.Run();
         _exchange.RemoveLeftovers();
 
         // Release 1.1 listed the old data's places there.
         Disk.Remove(PathOf("rejoin.used"));
-        if (Disk.Exists(_settings.NextRecord))
+        if (Files.Exists(_settings.NextRecord))
         {
-            Disk.RenameDurably(_settings.NextRecord, _settings.Record);
+            Files.Rename(_settings.NextRecord, _settings.Record);
         }
     }
 }

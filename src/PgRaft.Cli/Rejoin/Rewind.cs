@@ -4,6 +4,8 @@
 // settings, without which the next start would not load pgraft. So the data is set aside first, and
 // comes back when it is whole.
 // Threading: one thread. Failure: IOException; what the task is next says how to go on.
+using PgRaft.Cli.Host;
+
 namespace PgRaft.Cli.Rejoin;
 
 internal sealed class Rewind(TaskSettings settings, IToolRunner runner, Places places)
@@ -101,7 +103,7 @@ internal sealed class Rewind(TaskSettings settings, IToolRunner runner, Places p
         // pg_rewind keeps the segment in which this server has left the primary's timeline, under
         // the number of its own. The next primary may use that number, and this server would then
         // replay its old WAL for the new.
-        foreach (string name in Disk.List($"{Target}/{Wal.Directory}"))
+        foreach (string name in Files.Names($"{Target}/{Wal.Directory}"))
         {
             if (Wal.TimelineOf(name) > newest)
             {
@@ -125,14 +127,14 @@ internal sealed class Rewind(TaskSettings settings, IToolRunner runner, Places p
         ulong size = control.SegmentBytes;
         string SegmentOf(uint timeline) => Wal.SegmentPath(Target, timeline, fork.Lsn, size);
 
-        if (!Disk.Exists(SegmentOf(fork.Ended)))
+        if (!Files.Exists(SegmentOf(fork.Ended)))
         {
             return;
         }
 
         for (uint later = next; later <= control.RecoveryTimeline; later++)
         {
-            if (Disk.Exists(SegmentOf(later)))
+            if (Files.Exists(SegmentOf(later)))
             {
                 return;
             }

@@ -1,6 +1,8 @@
 // The server's log, through the postmaster: it logs a line that begins with "pgraft: " as its own,
 // with what follows a tab as the detail, and passes all others on (shim/rejoin/programs.c).
 // Threading: one thread. Failure: none; the work goes on without a log.
+using PgRaft.Cli.Host;
+
 namespace PgRaft.Cli.Rejoin;
 
 internal static class ServerLog
@@ -16,7 +18,7 @@ internal static class ServerLog
     public static void PassOn(byte[] text)
     {
         _hasOpenLine = text is [.., not (byte)'\n'];
-        _ = Posix.write(StandardError, text, text.Length);
+        _ = Libc.write(StandardError, text, text.Length);
     }
 
     /// <summary>Does a step; false = it has failed, and the log has the reason.</summary>

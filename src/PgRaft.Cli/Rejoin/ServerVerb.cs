@@ -4,6 +4,8 @@
 // The number is that of this interface. A server that runs keeps its library when a package is
 // upgraded, so a later release must still answer "1 check".
 // Threading: one thread. Failure: a status other than 0; the postmaster runs it again.
+using PgRaft.Cli.Host;
+
 namespace PgRaft.Cli.Rejoin;
 
 internal static class ServerVerb
@@ -16,7 +18,7 @@ internal static class ServerVerb
     {
         try
         {
-            string[] words = RawText.Words(RawText.Decode(Disk.Read("/proc/self/cmdline")));
+            string[] words = RawText.Words(RawText.Decode(Files.ReadBytes("/proc/self/cmdline")));
             var settings = new TaskSettings(words);
             string? refusal = words switch
             {
@@ -25,7 +27,7 @@ internal static class ServerVerb
                 _ => throw new IOException(
                     "this program is of another release than the server's library"),
             };
-            Disk.WriteAll(
+            Libc.WriteAll(
                 StandardOutput, RawText.Encode(ServerLog.OneLine(refusal ?? "")), "output");
             return ExitCode.Done;
         }

@@ -2,6 +2,7 @@
 // pg_rewind and pg_basebackup do, and a request to stop can end it.
 // Threading: one thread. Failure: as the runner.
 using System.Globalization;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 

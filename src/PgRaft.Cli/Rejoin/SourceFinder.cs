@@ -1,6 +1,8 @@
 // Finds the cluster's primary, as the member's record describes it. The task names all members,
 // because the primary may change meanwhile, and each is asked who it is.
 // Threading: one thread. Failure: a server that does not answer is logged and passed over.
+using PgRaft.Cli.Host;
+
 namespace PgRaft.Cli.Rejoin;
 
 internal sealed class SourceFinder(TaskSettings settings, IToolRunner runner)
@@ -24,7 +26,7 @@ internal sealed class SourceFinder(TaskSettings settings, IToolRunner runner)
         }
 
         var expected = Identity.OfRecord(
-            Disk.ReadText(settings.NextRecord) ?? Disk.ReadText(settings.Record));
+            Files.TryRead(settings.NextRecord) ?? Files.TryRead(settings.Record));
         foreach (var (host, port) in login.Servers)
         {
             var source = new Source(runner, login, login.To(host, port, settings.Major));

@@ -6,13 +6,15 @@
 // Threading: one thread. Failure: ToolException; OperationCanceledException for a stop.
 using System.Globalization;
 using System.Runtime.InteropServices;
-using static PgRaft.Cli.Rejoin.Posix;
+using PgRaft.Cli.Host;
+using static PgRaft.Cli.Host.Libc;
 
 namespace PgRaft.Cli.Rejoin;
 
 internal sealed class TaskRunner(string binDirectory) : IToolRunner
 {
     private const string LockFile = "postmaster.pid";
+    private const string SpareLockFile = $"{LockFile}.new";
     private const int SignalKill = 9;
     private const int SignalPipe = 13;
     private const int SignalTerminate = 15;
@@ -25,10 +27,12 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
     // More than a sigset_t, a posix_spawnattr_t or a posix_spawn_file_actions_t has.
     private const int OpaqueWords = 64;
 
-    private readonly byte[] _lockFile = Disk.Read(LockFile);
+    private readonly byte[] _lockFile = Files.ReadBytes(LockFile);
 
     private readonly string[] _environment =
-        RawText.Words(RawText.Decode(Disk.Read("/proc/self/environ")));
+        RawText.Words(RawText.Decode(Files.ReadBytes("/proc/self/environ")));
+
+    private bool _hasSpareLockFile;
 
     private static bool IsStopPending
     {
@@ -74,9 +78,14 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
             if (tool.Service is not null)
             {
                 int service = Opened(InMemory("service", isInherited: true));
-                Disk.WriteAll(service, RawText.Encode(tool.Service), "service");
+                WriteAll(service, RawText.Encode(tool.Service), "service");
                 string variable = $"PGSERVICEFILE=/proc/self/fd/{service}";
                 tool = tool with { Environment = [.. tool.Environment, variable] };
+            }
+
+            if (tool.Name == "postgres")
+            {
+                PrepareLockFile();
             }
 
             int child = Spawn(tool, output, errors);
@@ -84,7 +93,7 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
             _ = close(errors);
             string said = Await(tool, child, messages);
             return tool.HasAnswer && lseek(output, 0, 0) == 0
-                ? RawText.Decode(Disk.ReadRest(output, tool.Name))
+                ? RawText.Decode(ReadRest(output, tool.Name))
                     + (tool.AnswersWithWarnings ? said : "")
                 : "";
         }
@@ -191,7 +200,7 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
     // Such as the process that pg_basebackup forks: it would write into the next copy.
     private static void EndWhatIsLeft()
     {
-        foreach (string name in Disk.List("/proc"))
+        foreach (string name in Files.Names("/proc"))
         {
             if (int.TryParse(name, CultureInfo.InvariantCulture, out int other)
                 && other != Environment.ProcessId && getpgid(other) == Environment.ProcessId)
@@ -201,20 +210,30 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
         }
     }
 
-    // A single-user server removes it, and pg_ctl would then start a second server. No server
-    // starts beside an empty one. It is not flushed, which could take long: this is urgent.
+    // A single-user server removes the lock file, and pg_ctl would then start a second server. So
+    // it has to be back at once, and whole after a power failure, because no server starts beside
+    // an empty one. The copy is therefore flushed before that server starts.
+    private void PrepareLockFile() => _hasSpareLockFile =
+        ServerLog.Try(() => Files.Write(SpareLockFile, _lockFile, Disk.FileMode));
+
     private void KeepLockFile()
     {
-        if (!Disk.Exists(LockFile))
+        _ = ServerLog.Try(() =>
         {
-            const string Fresh = $"{LockFile}.new";
-            _ = ServerLog.Try(() =>
+            if (Files.Exists(LockFile))
             {
-                Disk.Remove(Fresh);
-                Disk.Create(Fresh, _lockFile);
-                Disk.Rename(Fresh, LockFile);
-            });
-        }
+                Disk.Remove(SpareLockFile);
+            }
+            else if (_hasSpareLockFile)
+            {
+                Files.Rename(SpareLockFile, LockFile);
+            }
+            else
+            {
+                Files.Write(LockFile, _lockFile, Disk.FileMode);
+            }
+        });
+        _hasSpareLockFile = false;
     }
 
     // Its first line with an error; all that it has said if that is in another language.

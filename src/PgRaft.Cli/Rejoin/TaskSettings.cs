@@ -2,6 +2,7 @@
 // program works in the data directory.
 // Threading: immutable. Failure: IOException for a word that is missing.
 using System.Globalization;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 
@@ -27,7 +28,7 @@ internal sealed class TaskSettings(string[] words)
 
     /// <summary>Empty = none. It may have a secret, and is no argument.</summary>
     public string CloneCommand { get; } = RawText
-        .Words(RawText.Decode(Disk.Read("/proc/self/environ")))
+        .Words(RawText.Decode(Files.ReadBytes("/proc/self/environ")))
         .FirstOrDefault(v => v.StartsWith("PGRAFT_CLONE_COMMAND=", StringComparison.Ordinal))
         ?.Split('=', 2)[1] ?? "";
 

@@ -69,8 +69,9 @@ internal static class WitnessUnit
         string unit = $"pgraft-witness{(witness.Home == UsualDirectory ? "" : $"-{port}")}.service";
         Owner.AsCaller(() =>
         {
-            File.WriteAllText(
-                $"/etc/systemd/system/{unit}", TextOf(program, witness.Home, owner.Name));
+            Files.Write(
+                $"/etc/systemd/system/{unit}",
+                RawText.Encode(TextOf(program, witness.Home, owner.Name)), 0b110_100_100);
             return true;
         });
         Programs.Checked(

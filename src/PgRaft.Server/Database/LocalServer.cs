@@ -42,7 +42,7 @@ internal sealed class LocalServer(
 
         // Release 1.1 did not keep the timelines in a file for the shim.
         _record?.WriteTimelines(dataDirectory);
-        _isRestored = File.Exists(RestoredPath);
+        _isRestored = DurableFile.Exists(RestoredPath);
     }
 
     public async Task<ServerState> GetStateAsync()
@@ -105,7 +105,7 @@ internal sealed class LocalServer(
     public async Task DetachAsync()
     {
         MemberRecordFile.Delete(dataDirectory);
-        File.Delete(FencedPath);
+        DurableFile.Delete(FencedPath);
         _record = null;
         ForgetRestore();
         if ((await database.SetTokensAsync([]).ConfigureAwait(false)).Role == ServerRole.Primary)

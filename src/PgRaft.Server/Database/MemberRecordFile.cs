@@ -50,8 +50,8 @@ internal static class MemberRecordFile
 
     public static void Delete(string directory)
     {
-        File.Delete(Path.Combine(directory, TimelinesName));
-        File.Delete(Path.Combine(directory, FileName));
+        DurableFile.Delete(Path.Combine(directory, TimelinesName));
+        DurableFile.Delete(Path.Combine(directory, FileName));
     }
 
     public static void WriteTimelines(this MemberRecord record, string directory) => WriteTimelines(

@@ -48,7 +48,7 @@ internal static class TimelineFiles
     {
         string wal = Path.Combine(databaseDirectory, "pg_wal");
         int own = line.Timelines.Last(t => t.StartLsn < endLsn).Number;
-        string[] later = Directory.Exists(wal)
+        string[] later = DurableFile.Exists(wal)
             ? [.. Directory.GetFiles(wal).Where(path => TimelineOf(path) > own)]
             : [];
         int newest = later.Where(IsHistory).Select(TimelineOf).DefaultIfEmpty().Max();
@@ -74,7 +74,8 @@ internal static class TimelineFiles
     {
         var timelines = registered.Timelines;
         int known = registered.Newest.Number;
-        while (known > timelines[0].Number && !File.Exists(PathOf(databaseDirectory, known)))
+        while (known > timelines[0].Number
+            && !DurableFile.Exists(PathOf(databaseDirectory, known)))
         {
             known--;
         }
@@ -116,7 +117,7 @@ internal static class TimelineFiles
     {
         var (number, _, start) = timelines[index];
         string path = PathOf(databaseDirectory, number);
-        if (File.Exists(path) && Read(databaseDirectory, number)
+        if (DurableFile.Exists(path) && Read(databaseDirectory, number)
             .SequenceEqual(timelines.Take(index + 1).Select(t => t with { Origin = 0 })))
         {
             return File.ReadAllText(path, Encoding.Latin1);
@@ -149,7 +150,7 @@ internal static class TimelineFiles
     private static IEnumerable<string> LinesOf(string databaseDirectory, int timeline)
     {
         string path = PathOf(databaseDirectory, timeline);
-        return timeline == 1 || !File.Exists(path)
+        return timeline == 1 || !DurableFile.Exists(path)
             ? []
             : File.ReadLines(path).Where(l => l.Trim() is { Length: > 0 } text && text[0] != '#');
     }

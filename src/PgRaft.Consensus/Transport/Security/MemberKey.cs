@@ -52,7 +52,7 @@ internal sealed partial class MemberKey
         _state = _saved = MemberKeyFile.Read(options.Io, options.DataDirectory);
         _isNewCluster = _saved is not null
             || !options.Io.Exists(Path.Combine(options.DataDirectory, database.RecordName));
-        _wasMarked = File.Exists(database.MarkFile);
+        _wasMarked = DurableFile.Exists(database.MarkFile);
 
         // pg_resetwal leaves zeros where it has to guess.
         _ofDatabase = database.Nonce.Span.ContainsAnyExcept((byte)0)
@@ -197,11 +197,11 @@ internal sealed partial class MemberKey
             _saved = state;
             if (state.IsRequired)
             {
-                File.WriteAllBytes(_database.MarkFile, []);
+                DurableFile.CreateEmpty(_database.MarkFile);
             }
             else
             {
-                File.Delete(_database.MarkFile);
+                DurableFile.Delete(_database.MarkFile);
             }
 
             return true;

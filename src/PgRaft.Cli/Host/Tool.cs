@@ -1,7 +1,7 @@
 // A program that a rewind or a copy runs. The postmaster's task and "pgraft join" run it in their
 // own ways: one writes to the server's log and can be stopped, the other changes its user.
 // Threading: immutable. Failure: see IToolRunner.
-namespace PgRaft.Cli.Rejoin;
+namespace PgRaft.Cli.Host;
 
 /// <param name="Name">One of PostgreSQL's programs, unless <see cref="Path"/> is set.</param>
 /// <param name="Arguments">Every user of the host can read them.</param>

@@ -1,9 +1,9 @@
 // Names and positions of WAL, and the history files of timelines.
-// Threading: no state. Failure: as Disk.
+// Threading: no state. Failure: as Files.
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace PgRaft.Cli.Rejoin;
+namespace PgRaft.Cli.Host;
 
 /// <summary>A line of a history file: where a timeline has ended.</summary>
 internal sealed record Fork(uint Ended, ulong Lsn);
@@ -28,7 +28,7 @@ internal static partial class Wal
     ];
 
     public static Fork[] ReadHistory(string data, uint timeline) =>
-        ParseHistory(Disk.ReadText($"{data}/{Directory}/{timeline:X8}.history"));
+        ParseHistory(Files.TryRead($"{data}/{Directory}/{timeline:X8}.history"));
 
     public static string SegmentPath(string data, uint timeline, ulong lsn, ulong segmentBytes) =>
         $"{data}/{Directory}/{timeline:X8}{lsn >> 32:X8}{(uint)lsn / segmentBytes:X8}";

@@ -5,7 +5,7 @@
 using System.Buffers;
 using System.Text;
 
-namespace PgRaft.Cli.Rejoin;
+namespace PgRaft.Cli.Host;
 
 internal static class RawText
 {

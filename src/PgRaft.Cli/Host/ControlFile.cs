@@ -3,11 +3,13 @@
 // that is missing.
 using System.Globalization;
 
-namespace PgRaft.Cli.Rejoin;
+namespace PgRaft.Cli.Host;
 
 internal sealed class ControlFile(string[] lines)
 {
     public const string Name = "global/pg_control";
+
+    private const int LeastBytes = 512;
 
     public ulong SystemId => Number("Database system identifier");
 
@@ -29,7 +31,8 @@ internal sealed class ControlFile(string[] lines)
     /// <summary>Null = there is none, or it is damaged.</summary>
     public static ControlFile? Read(IToolRunner runner, string directory)
     {
-        if (!Disk.Exists($"{directory}/{Name}"))
+        // pg_controldata fails on a file that is cut short.
+        if (Files.Find($"{directory}/{Name}") is null or { IsPlainFile: true, Size: < LeastBytes })
         {
             return null;
         }
@@ -47,7 +50,7 @@ internal sealed class ControlFile(string[] lines)
             : new(text.Split('\n'));
     }
 
-    private string Field(string label) =>
+    public string Field(string label) =>
         lines.FirstOrDefault(line => line.StartsWith($"{label}:", StringComparison.Ordinal))
             ?[(label.Length + 1)..].Trim()
         ?? throw new IOException($"pg_controldata has not printed \"{label}\"");

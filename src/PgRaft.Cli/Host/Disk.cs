@@ -1,0 +1,113 @@
+// Changes within a tree of PostgreSQL's data, which has too many files to flush each. None of them
+// is durable before SyncFileSystem, so the caller flushes before it records that the tree is whole.
+// Nothing here follows a link while it removes.
+// Threading: one thread. Failure: IOException with the file and the reason.
+using static PgRaft.Cli.Host.Libc;
+using static PgRaft.Cli.Host.RawText;
+
+namespace PgRaft.Cli.Host;
+
+internal static class Disk
+{
+    // The postmaster's umask takes the group's part away unless the data directory has it.
+    public const int FileMode = 0b110_100_000;
+    private const int DirectoryMode = 0b111_101_000;
+
+    private const uint ExchangeBoth = 2;
+    private const int ChunkBytes = 65536;
+
+    public static void Create(string path, byte[] content) => WithFile(
+        path, WriteOnly | CreateNew, FileMode, "create file",
+        file => WriteAll(file, content, path));
+
+    public static void ZeroFrom(string path, long offset, long size) =>
+        WithFile(path, WriteOnly, 0, "open file", file =>
+        {
+            Check(lseek(file, offset, 0), "write file", path);
+            for (; offset < size; offset += ChunkBytes)
+            {
+                WriteAll(file, new byte[Math.Min(ChunkBytes, size - offset)], path);
+            }
+        });
+
+    public static void MakeDirectory(string path, int mode = DirectoryMode)
+    {
+        if (mkdir(Terminated(path), mode) != 0 && Error != AlreadyThere)
+        {
+            throw Failure("create directory", path);
+        }
+    }
+
+    /// <summary>In place of the link that is there, if any.</summary>
+    public static void SetLink(string path, string target)
+    {
+        if ((unlink(Terminated(path)) != 0 && Error != NoEntry)
+            || symlink(Terminated(target), Terminated(path)) != 0)
+        {
+            throw Failure("create link", path);
+        }
+    }
+
+    public static void Rename(string from, string to) =>
+        Check(rename(Terminated(from), Terminated(to)), $"rename \"{from}\" to", to);
+
+    /// <summary>In one step; false also where the file system cannot, as NFS.</summary>
+    public static bool TryExchange(string one, string other) => renameat2(
+        CurrentDirectory, Terminated(one), CurrentDirectory, Terminated(other), ExchangeBoth) == 0;
+
+    /// <summary>A file, a link, or a directory with all in it; or nothing.</summary>
+    public static void Remove(string path) => Walk(path, RemoveEntry);
+
+    /// <summary>A file, a link, or an empty directory.</summary>
+    public static void RemoveEntry(string path, Entry entry) => Check(
+        entry.IsDirectory ? rmdir(Terminated(path)) : unlink(Terminated(path)), "remove", path);
+
+    public static void RemoveIfEmpty(string directory) => _ = rmdir(Terminated(directory));
+
+    public static void SetMode(string path, int mode) =>
+        Check(chmod(Terminated(path), mode), "change the permissions of", path);
+
+    /// <summary>Of the directories of the server that works here, as PostgreSQL decides it.
+    /// </summary>
+    public static int OwnDirectoryMode() =>
+        (Stat(".").Permissions & DirectoryMode) == DirectoryMode ? DirectoryMode : 0b111_000_000;
+
+    /// <summary>Gives the group the access that it has to the data directory, and no more.
+    /// </summary>
+    public static void SetOwnModes(string path)
+    {
+        int ofDirectory = OwnDirectoryMode();
+        Walk(path, (name, entry) =>
+        {
+            int mode = entry.IsDirectory ? ofDirectory : ofDirectory & FileMode;
+            if (!entry.IsLink && entry.Permissions != mode)
+            {
+                SetMode(name, mode);
+            }
+        });
+    }
+
+    /// <summary>Not sync(), which also waits for an archive that does not answer, and reports
+    /// nothing.</summary>
+    public static void SyncFileSystem(string path)
+    {
+        const string Action = "synchronize the file system of";
+        WithFile(path, 0, 0, Action, file => Check(syncfs(file), Action, path));
+    }
+
+    // A directory comes after its entries.
+    private static void Walk(string path, Action<string, Entry> visit)
+    {
+        if (Files.Find(path) is not { } entry)
+        {
+            return;
+        }
+
+        foreach (string name in entry.IsDirectory ? Files.Names(path) : [])
+        {
+            Walk($"{path}/{name}", visit);
+        }
+
+        visit(path, entry);
+    }
+}
