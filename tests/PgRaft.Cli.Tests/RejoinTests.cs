@@ -58,6 +58,10 @@ public sealed class RejoinTests : IDisposable
         Assert.Equal([("h", "1"), ("i", "2")], login.Servers);
         Assert.StartsWith("user='y z' host='i' port='2' options=", login.To("i", "2", 15));
         Assert.DoesNotContain("password", login.To("i", "2", 15));
+        Assert.Contains("-c jit=off", login.To("i", "2", 15));
+        Assert.EndsWith(
+            @" options='-c a=\\ b -c c=d'",
+            ConnectionString.WithOption(@"options='-c a=\\ b'", "c=d"));
         Assert.Equal(["PGPASSWORD=it's", "PGSERVICE=pgraft"], tool.Environment);
         Assert.Equal("[pgraft]\nsslpassword=b\n", tool.Service);
         Assert.All(

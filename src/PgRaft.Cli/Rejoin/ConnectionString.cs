@@ -3,7 +3,8 @@
 // Every user of the host can read a program's arguments, so secrets go another way: the password in
 // the environment, and those for which libpq has no variable in a service file in memory. The owner
 // of the database "postgres" can give its sessions settings, so those that matter are in the
-// connection's options, which come first.
+// connection's options, which come first. JIT is off: it delays pg_rewind's list of files, and fails
+// under systemd's MemoryDenyWriteExecute.
 // Threading: immutable. Failure: FormatException, which does not quote the string.
 using System.Text;
 using PgRaft.Cli.Host;
@@ -18,7 +19,8 @@ internal sealed class ConnectionString
     private const string OwnOptions =
         "-c search_path=pg_catalog,pg_temp -c role=none -c local_preload_libraries= "
         + @"-c default_transaction_isolation=read\ committed -c statement_timeout=0 "
-        + "-c lock_timeout=0 -c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0";
+        + "-c lock_timeout=0 -c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0 "
+        + "-c jit=off";
 
     private const int FirstWithTransactionTimeout = 17;
 
@@ -52,6 +54,11 @@ internal sealed class ConnectionString
     public IEnumerable<(string Host, string Port)> Servers =>
         ValueOf("host").Split(',').Zip(ValueOf("port").Split(','));
 
+    /// <summary>With one more setting for the session, as NAME=VALUE without blanks.</summary>
+    public static string WithOption(string text, string option) =>
+        $"{text} "
+            + Pair("options", $"{new ConnectionString(text).ValueOf("options")} -c {option}");
+
     /// <summary>Without secrets.</summary>
     public string To(string host, string port, int major)
     {
@@ -63,8 +70,7 @@ internal sealed class ConnectionString
             .Concat([new("host", host), new("port", port), new("options", options)]);
 
         // Paths are bytes. And default_transaction_read_only does not make a primary a standby.
-        return string.Concat(plain.Select(
-                v => $"{v.Key}='{v.Value.Replace(@"\", @"\\").Replace("'", @"\'")}' "))
+        return string.Concat(plain.Select(v => $"{Pair(v.Key, v.Value)} "))
             + "client_encoding=SQL_ASCII target_session_attrs=primary";
     }
 
@@ -82,6 +88,9 @@ internal sealed class ConnectionString
                 Service = $"[{Service}]\n{lines}",
             };
     }
+
+    private static string Pair(string name, string value) =>
+        $"{name}='{value.Replace(@"\", @"\\").Replace("'", @"\'")}'";
 
     private static FormatException Malformed() =>
         new("pgraft.replication_conninfo is not a list of keyword=value");
