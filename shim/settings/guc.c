@@ -54,6 +54,7 @@ static char *zone = "";
 static char *shared_settings = "";
 static char *masked_conninfo = "";
 static int	authenticate_members = KEY_AUTO;
+static int	previous_security = 0;
 static int	failover_priority = 1;
 
 static int	snapshot_interval_entries = 10000;
@@ -220,7 +221,15 @@ define_security(void)
 		{"no", KEY_OFF, true}, {"0", KEY_OFF, true},
 		{NULL, 0, false}
 	};
+	static const struct config_enum_entry previous[] = {
+		{"off", 0, false}, {"member_key", 1, false},
+		{"secret", 2, false}, {"tls", 3, false},
+		{NULL, 0, false}
+	};
 
+	define_enum("pgraft.previous_security",
+				"How the members authenticate that do not have this one's secret or TLS yet.",
+				&previous_security, previous, PGC_SIGHUP);
 	define_enum("pgraft.authenticate_members",
 				"Peers must prove that they have the same database; auto is on for new managed clusters.",
 				&authenticate_members, modes, PGC_SIGHUP);

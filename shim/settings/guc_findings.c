@@ -84,6 +84,19 @@ check_tls(FindingList *list)
 }
 
 static void
+check_previous_security(FindingList *list)
+{
+	if (strcmp(GetConfigOption("pgraft.previous_security", false, false), "off") == 0)
+		return;
+	add(list, (PgraftFinding) {
+		.subject = "pgraft.previous_security",
+		.severity = "warning",
+		.text = "members that lack the secret or TLS are still accepted",
+		.advice = "Run \"pgraft adopt\" on each host that has not finished it, or once more on any host. If you have set this yourself, switch it off when all members have restarted."
+	});
+}
+
+static void
 check_data_dir(FindingList *list)
 {
 	if (!pgraft_data_dir_is_inside())
@@ -307,6 +320,7 @@ pgraft_judge_settings(int32 *count)
 
 	check_heartbeats(&list);
 	check_tls(&list);
+	check_previous_security(&list);
 	check_data_dir(&list);
 	check_replication(&list);
 	check_ignored(&list, "pgraft.replication_conninfo", pgraft_conninfo_problem,

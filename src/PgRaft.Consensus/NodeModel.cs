@@ -331,6 +331,9 @@ public sealed record RuntimeOptions
     /// <summary>When the key of <see cref="NodeOptions.Database"/> is required.</summary>
     public KeyMode KeyMode { get; init; }
 
+    /// <summary>What is accepted besides this node's own secret and TLS.</summary>
+    public PreviousSecurity PreviousSecurity { get; init; }
+
     /// <summary>Whether this member takes part in managing its database.</summary>
     public bool ManagesDatabase { get; init; }
 }

@@ -16,6 +16,23 @@ public enum KeyMode
     Off = 2,
 }
 
+/// <summary>pgraft.previous_security: how the members authenticate that do not have this node's
+/// secret or TLS yet.</summary>
+public enum PreviousSecurity
+{
+    /// <summary>There are none; all members have the same settings.</summary>
+    Off = 0,
+
+    /// <summary>They have neither the secret nor TLS.</summary>
+    MemberKey = 1,
+
+    /// <summary>They have the secret, and no TLS.</summary>
+    Secret = 2,
+
+    /// <summary>They have TLS, and no secret.</summary>
+    Tls = 3,
+}
+
 /// <summary>The database of this node, of which other members may have copies.</summary>
 /// <param name="Nonce">Random bytes that only its physical copies have.</param>
 /// <param name="MarkFile">A file that copies take along; there while the key is required.</param>

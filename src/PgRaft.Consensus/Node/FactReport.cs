@@ -20,7 +20,7 @@ internal sealed class FactReport(
         versions.Written)
     {
         Certificates = security.Certificates,
-        OpenPort = security.Key?.OpenPort,
+        OpenPort = (security.Previous ?? security).Key?.OpenPort,
         FoundedApart = conflicts.FoundedApart,
     };
 

@@ -140,7 +140,7 @@ public sealed partial class RaftNode : IRaftNode
         _setup.Replication.SetBatchDelay(options.MaxBatchDelayMs);
         _parts?.Member.Applier.OptionsChanged();
         _security.Key?.Review();
-        _reloading = ReloadSecurityAsync(_reloading, options.Tls);
+        _reloading = ReloadSecurityAsync(_reloading, options);
     }
 
     /// <inheritdoc/>
@@ -299,19 +299,20 @@ public sealed partial class RaftNode : IRaftNode
             LogDamagedSnapshot(_logger, rejected);
         }
 
-        if (_security == PeerSecurity.None && _options.Database is { } database)
-        {
-            var configurations = _storage.Configurations;
-            _security = PeerSecurity.Of(new MemberKey(
-                _options, database, _setup.Runtime,
-                () => configurations.Latest.Configuration.Addresses.Select(a => a.NodeId)));
-        }
-
+        _security = _security == PeerSecurity.None ? ByMemberKey() : _security;
+        _security.AlsoAccept(Volatile.Read(ref _runtime).PreviousSecurity, ByMemberKey);
         _parts = new NodeParts(_setup, _storage, _security, startedAt);
         _parts.Changed += () => StatusChanged?.Invoke();
         _parts.Member.Applier.Start();
         return _parts;
     }
+
+    private PeerSecurity ByMemberKey() =>
+        _options.Database is { } database && _storage?.Configurations is { } configurations
+            ? PeerSecurity.Of(new MemberKey(
+                _options, database, _setup.Runtime,
+                () => configurations.Latest.Configuration.Addresses.Select(a => a.NodeId)))
+            : PeerSecurity.None;
 
     private void KeepKey(NodeParts parts)
     {
@@ -335,11 +336,15 @@ public sealed partial class RaftNode : IRaftNode
         return _listener.StartAsync(_options.ListenAddress, port, token);
     }
 
-    private async Task ReloadSecurityAsync(Task before, TlsFiles? files)
+    private async Task ReloadSecurityAsync(Task before, RuntimeOptions options)
     {
         await DedicatedThread.SwitchTo();
         await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        _security.Reload(files, _logger);
+        _security.Reload(options.Tls, _logger);
+        if (_parts is not null)
+        {
+            _security.AlsoAccept(options.PreviousSecurity, ByMemberKey);
+        }
     }
 
     [LoggerMessage(101, LogLevel.Information,

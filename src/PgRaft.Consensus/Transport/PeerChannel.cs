@@ -314,9 +314,25 @@ internal sealed class PeerChannel : IAsyncDisposable
             var addresses = InTurn(await _lookup.FindAsync(token).ConfigureAwait(false));
             limit.CancelAfter(ConnectLimitOf(mine));
             await socket.ConnectAsync(addresses, _target.Port, token).ConfigureAwait(false);
-            var stream = await SecureAsync(socket, token).ConfigureAwait(false);
+            var (security, previous) = (_security, _security.Previous);
+            Stream stream;
+            try
+            {
+                stream = await SecureAsync(security, socket, token).ConfigureAwait(false);
+            }
+            catch (Exception e) when (previous is not null
+                && e is PeerRefusedException or IOException)
+            {
+                // That member does not have the new layer yet, and has closed the connection.
+                socket.Dispose();
+                limit.CancelAfter(ConnectLimitOf(_hello()));
+                (security, socket) = (previous, new Socket(SocketType.Stream, ProtocolType.Tcp));
+                await socket.ConnectAsync(addresses, _target.Port, token).ConfigureAwait(false);
+                stream = await SecureAsync(security, socket, token).ConfigureAwait(false);
+            }
+
             frames = new FrameStream(stream, _meters);
-            await GreetAsync(mine, frames, limit).ConfigureAwait(false);
+            await GreetAsync(mine, security.Key, frames, limit).ConfigureAwait(false);
         }
         catch
         {
@@ -335,11 +351,12 @@ internal sealed class PeerChannel : IAsyncDisposable
         return new PeerConnection(_target.NodeId, mine.Kind, frames, _health);
     }
 
-    private async ValueTask<Stream> SecureAsync(Socket socket, CancellationToken token)
+    private async ValueTask<Stream> SecureAsync(
+        PeerSecurity security, Socket socket, CancellationToken token)
     {
         try
         {
-            return await _security.CallAsync(FrameStream.Over(socket), _target, token)
+            return await security.CallAsync(FrameStream.Over(socket), _target, token)
                 .ConfigureAwait(false);
         }
         catch (PeerRefusedException e)
@@ -369,9 +386,9 @@ internal sealed class PeerChannel : IAsyncDisposable
 
     // The answer to the hello, and what the other side has proved before it.
     private async ValueTask<(Frame Answer, KeyProof Proof)> SayHelloAsync(
-        Hello hello, FrameStream frames, CancellationTokenSource limit)
+        Hello hello, MemberKey? key, FrameStream frames, CancellationTokenSource limit)
     {
-        var (key, token, writer) = (_security.Key, limit.Token, new FrameWriter());
+        var (token, writer) = (limit.Token, new FrameWriter());
         if (key is not null)
         {
             hello = hello with { Challenge = RandomNumber.Bytes(KeyExchange.ChallengeBytes) };
@@ -393,10 +410,10 @@ internal sealed class PeerChannel : IAsyncDisposable
     }
 
     private async ValueTask GreetAsync(
-        Hello mine, FrameStream frames, CancellationTokenSource limit)
+        Hello mine, MemberKey? key, FrameStream frames, CancellationTokenSource limit)
     {
-        var (answer, proof) = await SayHelloAsync(mine, frames, limit).ConfigureAwait(false);
-        if (proof.Key is null && _security.Key is { IsRequired: true })
+        var (answer, proof) = await SayHelloAsync(mine, key, frames, limit).ConfigureAwait(false);
+        if (proof.Key is null && key is { IsRequired: true })
         {
             throw new PeerRefusedException(
                 $"node {_target.NodeId} {MemberKey.NotProved}: {MemberKey.Causes}",
@@ -416,7 +433,7 @@ internal sealed class PeerChannel : IAsyncDisposable
                 $"node {_target.NodeId} is not the expected node: {identity}", isForVersion: false);
         }
 
-        _security.Key?.Heard(theirs.NodeId, proof);
+        key?.Heard(theirs.NodeId, proof);
         _heard?.Invoke(theirs);
         if (theirs.VersionRefusal(mine) is { } reason)
         {

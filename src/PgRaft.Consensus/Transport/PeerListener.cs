@@ -191,12 +191,12 @@ internal sealed partial class PeerListener : IAsyncDisposable
         try
         {
             from = socket.RemoteEndPoint?.ToString() ?? from;
-            var stream = await SecureAsync(socket).ConfigureAwait(false);
+            var (stream, passed) = await SecureAsync(socket).ConfigureAwait(false);
             await using var frames = new FrameStream(stream, Meters);
-            if (await GreetAsync(frames, from).ConfigureAwait(false) is var (peer, isProved))
+            if (await GreetAsync(frames, passed, from).ConfigureAwait(false) is { } caller)
             {
                 _newcomers.Leave(socket);
-                await ServeIfFewAsync(peer, isProved, frames).ConfigureAwait(false);
+                await ServeIfFewAsync(caller, frames).ConfigureAwait(false);
             }
         }
         catch (Exception e)
@@ -213,13 +213,13 @@ internal sealed partial class PeerListener : IAsyncDisposable
         }
     }
 
-    private async Task ServeIfFewAsync(Hello peer, bool isProved, FrameStream frames)
+    private async Task ServeIfFewAsync(Caller caller, FrameStream frames)
     {
         try
         {
             if (Interlocked.Increment(ref _connections) <= MaxConnections)
             {
-                await ServeRequestsAsync(peer, isProved, frames).ConfigureAwait(false);
+                await ServeRequestsAsync(caller, frames).ConfigureAwait(false);
             }
         }
         finally
@@ -228,7 +228,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
         }
     }
 
-    private async Task<Stream> SecureAsync(Socket socket)
+    private async Task<(Stream Stream, PeerSecurity Passed)> SecureAsync(Socket socket)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token);
         limit.CancelAfter(HelloTimeout);
@@ -236,7 +236,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
             .ConfigureAwait(false);
     }
 
-    private async Task<(Hello Peer, bool IsProved)?> GreetAsync(FrameStream frames, string from)
+    private async Task<Caller?> GreetAsync(FrameStream frames, PeerSecurity passed, string from)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token);
         limit.CancelAfter(HelloTimeout);
@@ -245,7 +245,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
             return null;
         }
 
-        var proof = await ExchangeKeyAsync(peer, frames, limit.Token).ConfigureAwait(false);
+        var proof = await ExchangeKeyAsync(peer, passed, frames, limit.Token).ConfigureAwait(false);
         var mine = _handler.Greeting(peer);
         var answer = new FrameWriter();
         string? foreign = peer.IdentityRefusal(mine);
@@ -259,24 +259,24 @@ internal sealed partial class PeerListener : IAsyncDisposable
         if (foreign is null)
         {
             mine.Write(answer);
-            Security.Key?.HeardFromCaller(peer.NodeId, proof);
+            passed.Key?.HeardFromCaller(peer.NodeId, proof);
         }
 
         Note(peer.NodeId, from, foreign, reason);
 
         await frames.WriteAsync(answer.Finish(MessageType.Hello, 0), limit.Token)
             .ConfigureAwait(false);
-        return reason is null ? (peer, proof.Key is not null) : null;
+        return reason is null ? new(peer, passed, proof.Key is not null) : null;
     }
 
     // First of all: a hello changes what this node knows, and the answer tells of the cluster.
     private async Task<KeyProof> ExchangeKeyAsync(
-        Hello peer, FrameStream frames, CancellationToken token)
+        Hello peer, PeerSecurity passed, FrameStream frames, CancellationToken token)
     {
-        var proof = Security.Key is { } key && !peer.Challenge.IsEmpty
+        var proof = passed.Key is { } key && !peer.Challenge.IsEmpty
             ? await KeyExchange.AsCalledAsync(key, OwnId, peer, frames, token).ConfigureAwait(false)
             : default;
-        if (KeyRefusal(peer, proof.Key is not null) is { } refusal)
+        if (RefusalOf(new(peer, passed, proof.Key is not null)) is { } refusal)
         {
             var answer = new FrameWriter().Byte(1).Text(refusal).Finish(MessageType.Hello, 0);
             await frames.WriteAsync(answer, token).ConfigureAwait(false);
@@ -286,10 +286,13 @@ internal sealed partial class PeerListener : IAsyncDisposable
         return proof;
     }
 
-    private string? KeyRefusal(Hello peer, bool isProved) =>
-        !isProved && Security.Key is { IsRequired: true }
-            ? $"node {peer.NodeId} {MemberKey.NotProved}: {MemberKey.Causes}"
-            : null;
+    private string? RefusalOf(Caller caller) =>
+        caller.Passed != Security && Security.Previous is null
+            ? $"node {caller.Hello.NodeId} lacks the secret or TLS, and pgraft.previous_security "
+                + "is off now"
+        : !caller.IsProved && caller.Passed.Key is { IsRequired: true }
+            ? $"node {caller.Hello.NodeId} {MemberKey.NotProved}: {MemberKey.Causes}"
+        : null;
 
     private void Note(int nodeId, string from, string? foreign, string? reason)
     {
@@ -325,8 +328,9 @@ internal sealed partial class PeerListener : IAsyncDisposable
             : throw Hello.NotSpoken(null);
     }
 
-    private async Task ServeRequestsAsync(Hello peer, bool isProved, FrameStream frames)
+    private async Task ServeRequestsAsync(Caller caller, FrameStream frames)
     {
+        var peer = caller.Hello;
         using var connection = CancellationTokenSource.CreateLinkedTokenSource(_closing.Token);
         using var turns = new SemaphoreSlim(MaxConcurrentRequests);
         try
@@ -335,7 +339,7 @@ internal sealed partial class PeerListener : IAsyncDisposable
                 .ConfigureAwait(false) is { } request)
             {
                 // The connection may be older than the requirement.
-                if (KeyRefusal(peer, isProved) is { } refusal)
+                if (RefusalOf(caller) is { } refusal)
                 {
                     throw new InvalidDataException(refusal);
                 }
@@ -461,4 +465,6 @@ internal sealed partial class PeerListener : IAsyncDisposable
         "refused a connection from {From}: {Reason} "
         + "(further refusals are not logged for a minute)")]
     private static partial void LogRefused(ILogger logger, string from, string reason);
+
+    private sealed record Caller(Hello Hello, PeerSecurity Passed, bool IsProved);
 }

@@ -72,6 +72,14 @@ internal sealed class NodeSettings(IReadOnlyDictionary<string, string> given)
             KeyMode = Text("authenticate_members", "auto") == "auto" ? KeyMode.Auto
                 : IsOn("authenticate_members") ? KeyMode.On
                 : KeyMode.Off,
+            PreviousSecurity = Text("previous_security", "off") switch
+            {
+                "off" => PreviousSecurity.Off,
+                "member_key" => PreviousSecurity.MemberKey,
+                "secret" => PreviousSecurity.Secret,
+                "tls" => PreviousSecurity.Tls,
+                _ => throw Bad("previous_security", "off, member_key, secret or tls"),
+            },
             ManagesDatabase = IsOn("manage_replication"),
             Tls = IsOn("tls_enabled") ? tls : null,
         };

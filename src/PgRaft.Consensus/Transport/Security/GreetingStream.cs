@@ -2,6 +2,8 @@
 //
 // Why it is hard: signing and checking certificates takes milliseconds, and what arrives on a
 // socket is worked off by the thread that serves all of them, heartbeats included.
+//
+// It can also look at a caller's first bytes, which tell how that caller authenticates.
 // Threading: as the stream below. Failure: as the stream below.
 namespace PgRaft.Consensus.Transport.Security;
 
@@ -9,6 +11,7 @@ namespace PgRaft.Consensus.Transport.Security;
 internal sealed class GreetingStream(Stream below) : Stream
 {
     private volatile bool _hasGreeted;
+    private ReadOnlyMemory<byte> _peeked;
 
     public override bool CanRead => true;
 
@@ -27,8 +30,20 @@ internal sealed class GreetingStream(Stream below) : Stream
     /// <summary>From now on reads go on where they end.</summary>
     public void HasGreeted() => _hasGreeted = true;
 
+    /// <summary>Returns the first bytes, which asynchronous reads then get again.</summary>
+    /// <exception cref="EndOfStreamException">The peer has sent fewer.</exception>
+    public async ValueTask<byte[]> PeekAsync(int count, CancellationToken token)
+    {
+        byte[] first = new byte[count];
+        await below.ReadExactlyAsync(first, token).ConfigureAwait(false);
+        _peeked = first;
+        return first;
+    }
+
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken token = default)
-        => _hasGreeted ? below.ReadAsync(buffer, token) : ReadApartAsync(buffer, token);
+        => !_peeked.IsEmpty ? new(TakePeeked(buffer))
+            : _hasGreeted ? below.ReadAsync(buffer, token)
+            : ReadApartAsync(buffer, token);
 
     public override ValueTask WriteAsync(
         ReadOnlyMemory<byte> buffer, CancellationToken token = default) =>
@@ -70,6 +85,14 @@ internal sealed class GreetingStream(Stream below) : Stream
         }
 
         base.Dispose(disposing);
+    }
+
+    private int TakePeeked(Memory<byte> buffer)
+    {
+        int count = Math.Min(buffer.Length, _peeked.Length);
+        _peeked[..count].CopyTo(buffer);
+        _peeked = _peeked[count..];
+        return count;
     }
 
     private async ValueTask<int> ReadApartAsync(Memory<byte> buffer, CancellationToken token)

@@ -2,6 +2,9 @@
 // each if it is switched on. Both ends must have the same switched on. With neither, members prove
 // their key in the hello (MemberKey).
 //
+// While the members switch a layer on, one after the other, those that have it also speak the
+// previous way: they call the new way first, and tell a caller's way from its first two bytes.
+//
 // Threading: any thread; Reload replaces the certificate for connections to come. Failure: see the
 // parts. A certificate that cannot be reloaded leaves the one before in use.
 using System.Collections.Concurrent;
@@ -18,6 +21,7 @@ internal sealed partial class PeerSecurity : IDisposable
     private readonly ConcurrentDictionary<int, CertificateView> _seen = new();
     private readonly Lock _loading = new();
     private volatile TlsIdentity? _tls;
+    private volatile PeerSecurity? _previous;
     private TlsFiles? _files;
     private CertificateRenewal? _renewal;
     private CertificateWatch? _watch;
@@ -39,6 +43,10 @@ internal sealed partial class PeerSecurity : IDisposable
 
     /// <summary>What is proved in the hello; null = nothing.</summary>
     public MemberKey? Key { get; private init; }
+
+    /// <summary>How members may connect that lack a layer of this node's; null = they may not.
+    /// </summary>
+    public PeerSecurity? Previous => _previous;
 
     /// <summary>Peers are authenticated by the member key alone.</summary>
     public static PeerSecurity Of(MemberKey key) => new(null, null, None._self) { Key = key };
@@ -71,6 +79,21 @@ internal sealed partial class PeerSecurity : IDisposable
             _files = tls,
         };
     }
+
+    /// <summary>Sets <see cref="Previous"/>, which is null unless it is less than this node has.
+    /// </summary>
+    /// <param name="previous">What those members have.</param>
+    /// <param name="byMemberKey">Gives the security of a node without either layer.</param>
+    public void AlsoAccept(PreviousSecurity previous, Func<PeerSecurity> byMemberKey) =>
+        _previous = (previous, _secret, _tls) switch
+        {
+            (_, null, null) => null,
+            (PreviousSecurity.MemberKey, _, _) =>
+                _previous is { Key: not null } kept ? kept : byMemberKey(),
+            (PreviousSecurity.Secret, { } secret, not null) => new(secret, null, _self),
+            (PreviousSecurity.Tls, not null, { } tls) => new(null, tls, _self),
+            _ => null,
+        };
 
     /// <summary>From now on the certificate in use is renewed before it expires, or the log warns.
     /// </summary>
@@ -117,12 +140,46 @@ internal sealed partial class PeerSecurity : IDisposable
         (secret, over) => secret.ProveAsCallerAsync(over, target.NodeId, token));
 
     /// <summary>For a connection of a node that has called this one; a stream that fails is closed.
-    /// </summary>
-    public ValueTask<Stream> AnswerAsync(Stream stream, int ownId, CancellationToken token) =>
-        SecureAsync(
+    /// Also returns which security the caller has passed: this one, or the previous.</summary>
+    public async ValueTask<(Stream Stream, PeerSecurity Passed)> AnswerAsync(
+        Stream stream, int ownId, CancellationToken token)
+    {
+        var (passed, hasTls) = (this, false);
+        if (_previous is { } previous)
+        {
+            hasTls = previous._tls is not null;
+            stream = await previous.SecureAsync(
+                stream, (tls, below) => tls.OverCalledAsync(below, token),
+                (_, _) => Task.CompletedTask).ConfigureAwait(false);
+            var peeking = new GreetingStream(stream);
+            peeking.HasGreeted();
+            (stream, passed) = (peeking, await BeginsNewLayerAsync(peeking, hasTls, token)
+                .ConfigureAwait(false) ? this : previous);
+        }
+
+        stream = await passed.SecureAsync(
             stream,
-            (tls, below) => tls.OverCalledAsync(below, token),
-            (secret, over) => secret.ProveAsCalledAsync(over, ownId, token));
+            (tls, below) => hasTls ? Task.FromResult(below) : tls.OverCalledAsync(below, token),
+            (secret, over) => secret.ProveAsCalledAsync(over, ownId, token)).ConfigureAwait(false);
+        return (stream, passed);
+    }
+
+    // A record of TLS begins with 22, 3, and the proof of the secret with "PG". A hello begins with
+    // its length, which is never 790 or 18256, as those bytes would say.
+    private async Task<bool> BeginsNewLayerAsync(
+        GreetingStream stream, bool isWithinTls, CancellationToken token)
+    {
+        try
+        {
+            byte[] first = await stream.PeekAsync(2, token).ConfigureAwait(false);
+            return _tls is null || isWithinTls ? first is [(byte)'P', (byte)'G'] : first is [22, 3];
+        }
+        catch
+        {
+            await stream.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
 
     private void Renew(ILogger logger)
     {
