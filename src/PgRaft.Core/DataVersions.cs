@@ -22,8 +22,13 @@ public static class DataVersions
     /// <summary>Oldest version that is read.</summary>
     public const int OldestRead = 1;
 
-    /// <summary>Oldest version that is written: no member may read less.</summary>
+    /// <summary>Oldest version that the encoders write, and that of a state without commands.
+    /// </summary>
     public const int OldestWritten = 2;
+
+    /// <summary>Oldest version that a leader writes. A node that reads less is of release 1.1 or
+    /// older, and is refused at its hello.</summary>
+    public const int OldestShared = WithFailoverSections;
 
     /// <summary>Newest version that is read and written.</summary>
     public const int Newest = 4 + Ahead;

@@ -173,7 +173,8 @@ internal sealed record Hello(
         return reader.Versions.Data.Newest < needed
             ? $"node {reader.NodeId} (pgraft {reader.Version}) reads data up to version "
                 + $"{reader.Versions.Data.Newest}, but node {writer.NodeId} "
-                + $"(pgraft {writer.Version}) has version {needed}"
+                + $"(pgraft {writer.Version}) has version {needed}; upgrade node "
+                + $"{reader.NodeId}, one release at a time"
             : null;
     }
 

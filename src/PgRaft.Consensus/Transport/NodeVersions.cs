@@ -53,5 +53,5 @@ internal sealed record NodeVersions(VersionRange Protocol, VersionRange Data)
     /// <summary>Those of this build.</summary>
     public static NodeVersions OfThisBuild { get; } = new(
         new VersionRange(OldestSpoken, NewestProtocol),
-        new VersionRange(DataVersions.OldestWritten, DataVersions.Newest));
+        new VersionRange(DataVersions.OldestShared, DataVersions.Newest));
 }

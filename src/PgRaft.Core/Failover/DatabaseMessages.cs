@@ -246,15 +246,15 @@ public sealed record DatabaseAnswer
     /// <summary>Whether its data can be copied by pg_rewind now.</summary>
     public bool IsPrimaryReady { get; init; }
 
-    /// <summary>Of the members that the leader has heard; null from a leader of release 1.1.
+    /// <summary>Of the members that the leader has heard; null before management begins.
     /// </summary>
     public MemberToken[]? Tokens { get; init; }
 
-    /// <summary>The database as a whole; null from a leader of release 1.1.</summary>
+    /// <summary>The database as a whole; null before management begins.</summary>
     public DatabaseStatus? Status { get; init; }
 
-    /// <summary>Of the leader's state: a member that has started may still go by an old one. 0 from
-    /// a leader of release 1.1.</summary>
+    /// <summary>Of the leader's state: a member that has started may still go by an old one.
+    /// </summary>
     public long Revision { get; init; }
 }
 

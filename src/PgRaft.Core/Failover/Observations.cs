@@ -120,10 +120,6 @@ public sealed record LeaderObservations(
     PrimaryObservation? Primary = null, long ReportDeadlineMs = 0, bool IsPaused = false,
     long RestartDeadlineMs = 0)
 {
-    /// <summary>Whether a member of release 1.1 may lead next. It would register a primary without
-    /// regard to permits.</summary>
-    public bool HasOldMembers { get; init; }
-
     /// <summary>The other members. They count for the majority, and for nothing else.</summary>
     public IReadOnlyList<MemberObservation> Witnesses { get; init; } = [];
 

@@ -2,7 +2,7 @@
 // Threading: immutable. Failure: none.
 namespace PgRaft.Core.Failover;
 
-/// <summary>A member of release 1.1 reports none.</summary>
+/// <summary>A server's replication slots, without those of members.</summary>
 /// <param name="Kept">How many it has.</param>
 /// <param name="Missing">How many of the primary's it knows that it lacks.</param>
 /// <param name="IsUntold">No primary has sent it its slots since it has started. A copy and a

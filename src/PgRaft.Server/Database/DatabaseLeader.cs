@@ -31,7 +31,6 @@ internal sealed class DatabaseLeader(
     private long _term;
     private (FailoverState State, long AtMs, DatabaseStatus Value)? _status;
     private long _chosenTerm;
-    private volatile bool _isLeaderCurrent;
     private volatile Task _yielding = Task.CompletedTask;
     private Task _deciding = Task.CompletedTask;
 
@@ -47,11 +46,8 @@ internal sealed class DatabaseLeader(
 
     public bool IsReplica => Kind == MemberKind.Replica;
 
-    /// <summary>Whether replication is managed, and the leader is this node or has answered it as
-    /// release 1.2 does. It then takes the callers of orders, and changes of members from others.
-    /// </summary>
-    public bool IsLeaderCurrent =>
-        state.Failover is not null && (_isLeaderCurrent || node.Status.Role == NodeRole.Leader);
+    /// <summary>Whether replication is managed, and this node is no read replica.</summary>
+    public bool IsLeaderCurrent => state.Failover is not null;
 
     public async ValueTask DisposeAsync()
     {
@@ -64,6 +60,16 @@ internal sealed class DatabaseLeader(
     /// <summary>The state, if there is one.</summary>
     public FailoverState RequireManaged() =>
         State ?? throw (IsReplica ? Unanswered() : Unmanaged());
+
+    /// <summary>The same for a request that only a member can bring to the leader.</summary>
+    public void RequireManagedMember()
+    {
+        RequireManaged();
+        if (IsReplica)
+        {
+            throw ClusterErrors.OnReplica();
+        }
+    }
 
     /// <summary>Refuses what a member of release 1.1 would not understand.</summary>
     public void RequireRelease(bool isKnown)
@@ -118,8 +124,6 @@ internal sealed class DatabaseLeader(
         limit.CancelAfter(AskLimitMs);
         if (node.Status.Role == NodeRole.Leader)
         {
-            // It hands over only to a member of this release.
-            _isLeaderCurrent = true;
             return await AnswerAsync(report, limit.Token).ConfigureAwait(false);
         }
 
@@ -130,7 +134,6 @@ internal sealed class DatabaseLeader(
 
         var answer = await ReportExchange.SendAsync(node, report, limit.Token)
             .ConfigureAwait(false);
-        _isLeaderCurrent = answer.Status is not null;
         lock (_gate)
         {
             _contact.OnAnswer(answer, node.LeaderId, state.Failover, NowMs);

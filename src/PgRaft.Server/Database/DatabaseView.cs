@@ -63,7 +63,7 @@ internal sealed record DatabaseView(
         Current is null
             ? "this member has had no answer from a leader lately: it is cut off or removed, or "
                 + "there is no majority"
-            : "the leader runs release 1.1, which does not tell");
+            : "the leader has not told the state yet");
 
     /// <summary>Whether a primary that fails stays.</summary>
     public bool IsPaused =>

@@ -16,7 +16,7 @@ internal sealed class StatusLog(ILogger logger)
     private Line _logged;
     private long _sinceMs;
 
-    /// <param name="status">As the leader has just told it; null from one of release 1.1.</param>
+    /// <param name="status">As the leader has just told it; null before management begins.</param>
     /// <param name="own">What this member has reported.</param>
     /// <param name="nowMs">Its clock.</param>
     public void Write(DatabaseStatus? status, DatabaseReport own, long nowMs)

@@ -25,8 +25,8 @@ internal static class AuthenticationFindings
                 Subject, null, "critical",
                 $"{Danger} until all members have proved that they have the same database; "
                     + $"missing: node {string.Join(", node ", awaited)}",
-                "Start these members, and upgrade those that run pgraft 1.1. Members with "
-                    + "different databases need pgraft.auth_enabled or pgraft.tls_enabled."),
+                "Start these members. Members with different databases need pgraft.auth_enabled or "
+                    + "pgraft.tls_enabled."),
         ],
     };
 }

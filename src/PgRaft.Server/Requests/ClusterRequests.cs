@@ -124,7 +124,7 @@ internal sealed class ClusterRequests(
                 $"request {(int)context.Header.Code} cannot be forwarded here");
         }
 
-        return !database.IsLeaderCurrent ? local() : router.ExecuteAsync(
+        return database.State is null || database.IsReplica ? local() : router.ExecuteAsync(
             context, response, async () =>
             {
                 await database.AwaitPlacementAsync().ConfigureAwait(false);

@@ -43,7 +43,7 @@ internal sealed class DatabaseRequests(
     /// <summary>What is agreed, as this member has it.</summary>
     public ValueTask GetFailoverAsync(RequestContext context, ResponseBuilder response)
     {
-        // The function of release 1.1 has no argument, and fewer columns.
+        // The function that extension version 1.1 declares has no argument, and fewer columns.
         bool hasInForce = context.Header.ValueCount > 0;
         var arguments = context.Arguments(hasInForce ? 1 : 0);
         hasInForce = hasInForce && arguments.ReadBool();
@@ -142,6 +142,30 @@ internal sealed class DatabaseRequests(
         }
 
         return ValueTask.CompletedTask;
+    }
+
+    /// <summary>Why the leader cannot do without a node now; null = it can.</summary>
+    public ValueTask GetWhyNeededAsync(RequestContext context, ResponseBuilder response)
+    {
+        var arguments = context.Arguments(1);
+        int nodeId = arguments.ReadInt32();
+        arguments.End();
+        leader.RequireManagedMember();
+        if (node.GetFacts().Peers.Any(p => p.Address.NodeId == node.LeaderId && p.Version == "1.2"))
+        {
+            throw new PgraftException(
+                StatusCode.WrongState,
+                "the leader runs release 1.2, and does not tell whether a server can be spared",
+                null, $"Upgrade node {node.LeaderId}, or run pgraft_transfer_leadership().");
+        }
+
+        return router.ExecuteAsync(context, response, async () =>
+        {
+            await node.ReadBarrierAsync(context.Token).ConfigureAwait(false);
+            string? reason = leader.Use((machine, cluster) =>
+                machine.WhyNeeded(cluster.State!, cluster, nodeId, DatabaseLeader.NowMs));
+            response.Rows(1).Text(reason);
+        });
     }
 
     // The leader's rows. An election is waited for, a majority that is known to be missing is not.

@@ -20,10 +20,9 @@ internal sealed class ReplicaRequests(IRaftNode node, DatabaseLeader leader, Dat
         var (nodeId, senders) = (arguments.ReadInt32(), arguments.ReadInt32());
         arguments.End();
         MemberSyntax.CheckNodeId(nodeId);
-        leader.RequireRelease(leader.IsLeaderCurrent);
+        leader.RequireManagedMember();
         return orders.OrderAsync(context, response, null, async o =>
         {
-            leader.RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
             await o.ChangeAsync(c => c.AddReplica(nodeId, senders), context.Token)
                 .ConfigureAwait(false);
             response.Rows(1).Bool(true);

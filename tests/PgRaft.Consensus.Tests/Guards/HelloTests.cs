@@ -69,9 +69,21 @@ public sealed class HelloTests
         {
             Assert.Equal(
                 "node 2 (pgraft 1.0) reads data up to version 2, "
-                    + "but node 1 (pgraft 1.0) has version 3",
+                    + "but node 1 (pgraft 1.0) has version 3; "
+                    + "upgrade node 2, one release at a time",
                 refusal);
         }
+    }
+
+    [Theory]
+    [InlineData(3, false)] // release 1.1
+    [InlineData(4, true)] // release 1.2
+    public void Only_the_previous_release_is_accepted_whatever_the_log_holds(
+        int theyRead, bool isGood)
+    {
+        var mine = Of(1) with { Versions = NodeVersions.OfThisBuild };
+        var theirs = Of(2, protocol: new(1, 2), data: new(2, theyRead));
+        Assert.Equal(isGood, theirs.VersionRefusal(mine) is null);
     }
 
     [Fact]

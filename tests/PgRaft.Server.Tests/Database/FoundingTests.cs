@@ -8,17 +8,15 @@ namespace PgRaft.Server.Tests.Database;
 public sealed class FoundingTests
 {
     [Fact]
-    public async Task Management_begins_once_every_member_reads_its_data_version()
+    public async Task Management_begins_once_every_member_has_reported()
     {
         await using var script = new ScriptedLeader(null);
-        script.Node.DataVersion = DataVersions.WithFailover - 1;
 
-        await script.HearAsync(script.Primary(1), script.Standby(2), script.Standby(3));
+        await script.HearAsync(script.Primary(1), script.Standby(2));
 
-        Assert.Contains("data version 3", Reason(script), StringComparison.Ordinal);
+        Assert.Contains("not every member", Reason(script), StringComparison.Ordinal);
 
-        script.Node.DataVersion = DataVersions.WithFailover;
-        await script.HearAsync(script.Primary(1));
+        await script.HearAsync(script.Standby(3));
 
         Assert.Equal(1, script.Leader.RequireManaged().Primary);
     }

@@ -7,8 +7,8 @@
 //   proof    HMAC-SHA256(key, word | u8 requires | i32 called's id | bytes called's challenge
 //                        | i32 caller's id | bytes caller's challenge)
 //
-// Why it is hard: release 1.1 knows nothing of it, and must be served until all are upgraded. It
-// passes over the challenge and sends none, so the exchange takes place only if both ends know it.
+// Why it is hard: a node that uses the cluster's secret or TLS offers no key. It passes over the
+// challenge and sends none, so the exchange takes place only if both ends offer it.
 // As in ClusterSecret, the words for the two ends differ, and a proof names the nodes that it is
 // between.
 // Threading: no state. Failure: that a peer proves nothing is a result, which MemberKey judges.

@@ -1,5 +1,4 @@
-// How management begins: when every member can read what is agreed, and one server is the primary
-// of all that take part.
+// How management begins: when one server is the primary of all that take part.
 // Threading: pure. Failure: none; the reason says what is missing.
 namespace PgRaft.Core.Failover;
 
@@ -16,7 +15,10 @@ internal static class Bootstrap
         var primaries = reports.Where(r => r.Role == ServerRole.Primary).ToArray();
         bool isComplete = reports.Length == cluster.Members.Count
             || (reports.Length > cluster.Members.Count / 2 && nowMs - sinceMs > WaitForAllMs);
-        string? reason = WhyNot(cluster.DataVersion, isComplete, primaries.Length);
+        string? reason = !isComplete ? "not every member has reported its server"
+            : primaries.Length != 1
+                ? $"{primaries.Length} of the servers are primaries, and exactly one must be"
+            : null;
         if (reason is not null || primaries[0].History is not { } history)
         {
             // Members on which it was switched off again say no more.
@@ -32,9 +34,6 @@ internal static class Bootstrap
             Primary = primaries[0].NodeId,
             History = new TimelineHistory(history),
             Quorums = [new SyncQuorum(primaries[0].NodeId, 0)],
-        };
-        first = cluster.DataVersion < DataVersions.WithFailoverSections ? first : first with
-        {
             AreStandbysAutomatic = true,
             NeededStandbys = FailoverState.StandbysFor(cluster.Members.Count),
             IsFailoverAfterChosen = true,
@@ -42,12 +41,4 @@ internal static class Bootstrap
         };
         return LeaderOrder.Propose(null, first, "management begins");
     }
-
-    private static string? WhyNot(int dataVersion, bool isComplete, int primaries) =>
-        dataVersion < DataVersions.WithFailover
-            ? $"not every member is known to read data version {DataVersions.WithFailover}; "
-                + "pgraft.settings_check on the leader names those to start or upgrade"
-        : !isComplete ? "not every member has reported its server"
-        : primaries != 1 ? $"{primaries} of the servers are primaries, and exactly one must be"
-        : null;
 }

@@ -18,8 +18,7 @@ internal static class Housekeeping
         }
 
         // A change would begin the time for reports again.
-        if (cluster.DataVersion < DataVersions.WithFailoverSections
-            || !state.IsSteady)
+        if (!state.IsSteady)
         {
             return null;
         }

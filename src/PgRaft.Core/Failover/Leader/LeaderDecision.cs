@@ -301,7 +301,7 @@ public static class LeaderDecision
     // Reports that cover all commits are promises to confirm no more, so the permit only lets
     // sessions read. What they read is current until the next primary is registered.
     private static bool MayPromoteMeanwhile(FailoverState state, LeaderObservations seen) =>
-        state.Mode != SyncMode.Async && seen is { HasOldMembers: false, IsPaused: false }
+        state.Mode != SyncMode.Async && !seen.IsPaused
         && !seen.Members.Any(
             m => m.NodeId == state.Quorums[^1].Primary && !m.IsUnknown && seen.Hears(state, m));
 

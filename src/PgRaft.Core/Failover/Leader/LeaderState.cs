@@ -124,6 +124,14 @@ public sealed class LeaderState
     public DatabaseStatus GetStatus(FailoverState state, ClusterView cluster, long nowMs) =>
         Headline.Of(this, state, Observe(state, cluster, nowMs));
 
+    /// <summary>Why the cluster cannot do without a node now; null = it can.</summary>
+    public string? WhyNeeded(FailoverState state, ClusterView cluster, int nodeId, long nowMs) =>
+        cluster.Members.Contains(nodeId) ? _rejoins.WhyNeeded(state, cluster.Members, nodeId, nowMs)
+        : state.Replicas.Contains(nodeId) ? null
+        : throw new PgraftException(
+            StatusCode.BadArgument, $"node {nodeId} is neither a member nor a read replica", null,
+            "pgraft.cluster lists them.");
+
     /// <summary>What a running restart of the servers waits for.</summary>
     public string GetRestartReason(FailoverState state, ClusterView cluster, long nowMs) =>
         Waiting ?? NextOfRestart(state, Observe(state, cluster, nowMs)).Reason
@@ -131,7 +139,7 @@ public sealed class LeaderState
 
     /// <summary>An order whose proposal has its line in the history.</summary>
     public LeaderOrder Recorded(LeaderOrder order, ClusterView cluster, long nowMs) =>
-        order.Proposal is null || cluster.DataVersion < DataVersions.WithFailoverSections
+        order.Proposal is null
             ? order
             : order with { Proposal = EventsOf(cluster, nowMs).Record(cluster.State, order) };
 
@@ -264,8 +272,7 @@ public sealed class LeaderState
             return order with { Proposal = appointed.Resumed(lsn) };
         }
 
-        // A leader of release 1.1 would know less.
-        if (order != default || cluster.DataVersion < DataVersions.WithFailoverSections)
+        if (order != default)
         {
             return order;
         }
@@ -349,7 +356,6 @@ public sealed class LeaderState
             state.PausedUntilMs > cluster.UnixMs, _stateSinceMs + ReportWaitAfterRestartMs)
         {
             Witnesses = Reports.Observe(state, cluster.Members, nowMs, areWitnesses: true),
-            HasOldMembers = cluster.DataVersion < DataVersions.WithFailoverSections,
         };
     }
 

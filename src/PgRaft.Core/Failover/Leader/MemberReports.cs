@@ -121,8 +121,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     /// whenever a slot is created.</summary>
     public int MissingSlotsOf(FailoverState state, DatabaseReport report)
     {
-        if (report.Role != ServerRole.Standby
-            || (KeepsSlots(report.NodeId) && !report.Slots.IsUntold))
+        if (report.Role != ServerRole.Standby || !report.Slots.IsUntold)
         {
             return report.Slots.Missing;
         }

@@ -99,7 +99,7 @@ public static class MemberRows
         string? problem = report.Problem ?? report.Settings.Problem
             ?? reports.WhyUnreachable(state, report.NodeId, nowMs)
             ?? report.Checks?.FirstOrDefault(c => c is { Times: > 1, Finding: not null })?.Finding;
-        int missing = reports.KeepsSlots(report.NodeId) ? reports.MissingSlotsOf(state, report) : 0;
+        int missing = reports.MissingSlotsOf(state, report);
         return missing <= 0 ? problem
             : problem is null ? $"it {LacksSlots(missing)}"
             : $"it {LacksSlots(missing)}; {problem}";

@@ -216,9 +216,6 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         });
     }
 
-    /// <summary>As in release 1.1, until its next start.</summary>
-    public void DropToken() => _token = 0;
-
     public void SetTokens(IReadOnlyList<MemberToken> tokens) => _tokens = tokens;
 
     public void EndSessions() => Later(0, 20, () => (_sessions, _committingLsn) = (0, 0));

@@ -116,19 +116,6 @@ public sealed class SlotScenarios
     }
 
     [Fact]
-    public void A_member_of_the_previous_release_is_passed_over_but_not_refused()
-    {
-        var cluster = Start(SyncMode.Sync, default);
-
-        cluster[2].Server.DropToken();
-        cluster.Run(10_000);
-
-        Assert.Equal([3], cluster.State!.Quorums[^1].Standbys);
-        Assert.Null(cluster.Row(2).Note);
-        Assert.True(cluster.Raft.Order(o => o.SwitchOver(2)));
-    }
-
-    [Fact]
     public void Writes_go_on_if_no_standby_has_the_slots()
     {
         var cluster = Start(SyncMode.Strict, Lacking);
