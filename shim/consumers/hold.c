@@ -72,11 +72,7 @@ look_on_primary(void)
 static bool
 is_of_cluster(void)
 {
-	static char record[MAXPGPATH];
-
-	if (record[0] == '\0')
-		strlcpy(record, pgraft_in_data_dir(PGRAFT_RECORD_FILE), sizeof(record));
-	return pgraft_manage_replication && pgraft_has_file(record);
+	return pgraft_manage_replication && pgraft_has_marker(PGRAFT_MARKER_RECORD);
 }
 
 /* Up to where this standby may decode.  A primary of release 1.1 holds nobody back either. */

@@ -41,12 +41,6 @@
 #include "storage/proc.h"
 #include "tcop/utility.h"
 
-/* In data_dir: what the core remembers of the database's role while it is managed. */
-#define RECORD "database"
-
-/* There too: it was found to be no part of the managed database (LocalServer.cs). */
-#define FENCED "fenced"
-
 static ProcessUtility_hook_type previous_utility_hook = NULL;
 
 /* In shared memory: every transaction comes here. */
@@ -416,8 +410,7 @@ pgraft_gate_close(void)
 void
 pgraft_gate_init(PgraftGate *gate)
 {
-	bool		was_managed = access(pgraft_in_data_dir(RECORD), F_OK) == 0 ||
-		access(pgraft_in_data_dir(FENCED), F_OK) == 0;
+	bool		was_managed = pgraft_has_marker(PGRAFT_MARKER_RECORD) || pgraft_has_marker(PGRAFT_MARKER_FENCED);
 
 	pgraft_gate = gate;
 	gate->permit = was_managed || pgraft_has_role() ? 0 : PGRAFT_PERMIT_NOT_NEEDED;

@@ -1,10 +1,10 @@
 /*
  * identity.c
- *	  Which database a data directory has, and the history of its timelines.
+ *	  Which database a data directory has.
  *
  * Threading: the postmaster, the worker's main thread, or a backend.
  *
- * On failure: what cannot be read is not known.
+ * On failure: a control file that is damaged is none; a file that cannot be read raises an error.
  */
 #include "rejoin/rejoin.h"
 
@@ -19,29 +19,6 @@ pgraft_read_control(const char *directory)
 		get_controlfile(directory, &is_crc_right) : NULL;
 
 	return is_crc_right ? control : NULL;
-}
-
-/* A list of PgraftFork, the oldest first. */
-List *
-pgraft_read_history(const char *directory, TimeLineID timeline)
-{
-	const char *text = pgraft_read_text(psprintf("%s/pg_wal/%08X.history", directory, timeline));
-	List	   *history = NIL;
-
-	while (text != NULL && *(text += strspn(text, " \t\r\n")) != '\0')
-	{
-		PgraftFork *fork = palloc(sizeof(PgraftFork));
-		uint32		high;
-		uint32		low;
-
-		if (sscanf(text, "%u\t%X/%X", &fork->ended, &high, &low) == 3)
-		{
-			fork->lsn = (uint64) high << 32 | low;
-			history = lappend(history, fork);
-		}
-		text = strchr(text, '\n');
-	}
-	return history;
 }
 
 /* A member's record has no strings but the names; 0 = it lacks that one, or there is none. */
@@ -60,14 +37,14 @@ number_in(const char *record, const char *name)
 static uint64
 expected_system_id(void)
 {
-	return number_in(pgraft_read_text(pgraft_in_data_dir(PGRAFT_NEXT_RECORD)) ?:
-					 pgraft_read_text(pgraft_in_data_dir(PGRAFT_RECORD)), "system_id");
+	return number_in(pgraft_read_text(pgraft_marker_path(PGRAFT_MARKER_NEXT_RECORD)) ?:
+					 pgraft_read_text(pgraft_marker_path(PGRAFT_MARKER_RECORD)), "system_id");
 }
 
 static const char *
 show_restarted_lsn(void)
 {
-	return psprintf(UINT64_FORMAT, number_in(pgraft_read_text(pgraft_in_data_dir(PGRAFT_RECORD)), "restarted_lsn"));
+	return psprintf(UINT64_FORMAT, number_in(pgraft_read_text(pgraft_marker_path(PGRAFT_MARKER_RECORD)), "restarted_lsn"));
 }
 
 /* For a member that copies this server (RejoinTask.cs). */

@@ -22,7 +22,6 @@
 
 #define CORRECTION_PAUSE_S 5
 
-#define OUTPUT "rejoin.log"
 #define COMMAND_LINE "/proc/self/cmdline"
 
 /* Of the program postgres. */
@@ -192,7 +191,7 @@ pgraft_replace_postmaster(void)
 	/* stderr leads to the old logger, which it would keep alive beside the new one. */
 	if (Logging_collector)
 	{
-		int			fd = open(pgraft_in_data_dir(OUTPUT), O_WRONLY | O_CREAT | O_APPEND, pg_file_create_mode);
+		int			fd = open(pgraft_marker_path(PGRAFT_MARKER_REJOIN_LOG), O_WRONLY | O_CREAT | O_APPEND, pg_file_create_mode);
 
 		(void) dup2(fd, STDOUT_FILENO);
 		(void) dup2(fd, STDERR_FILENO);

@@ -29,7 +29,6 @@
 
 #include "common/file_perm.h"
 
-#define LOCK "rejoin.lock"
 #define LOCK_FILE "postmaster.pid"
 #define PROGRAM_POLL_MS 20
 #define ENDING_POLL_US 1000L
@@ -50,6 +49,7 @@ typedef struct Messages
 
 /* What postmaster.pid should contain; NULL while nothing removes it. */
 static char *lock_file = NULL;
+static bool is_lock_file_prepared = false;
 
 /*
  * To be called before the first program that touches the data.
@@ -57,7 +57,7 @@ static char *lock_file = NULL;
 void
 pgraft_lock_out_others(void)
 {
-	char	   *path = pgraft_in_data_dir(LOCK);
+	char	   *path = pgraft_marker_path(PGRAFT_MARKER_REJOIN_LOCK);
 	int			lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, pg_file_create_mode);
 
 	if (lock < 0)
@@ -69,21 +69,21 @@ pgraft_lock_out_others(void)
 		ereport(FATAL, (errmsg("pgraft: could not read postmaster.pid: %m")));
 }
 
-/* No server starts beside an empty one.  Without fsync(), which could take long: this is urgent. */
+/*
+ * No server starts beside an empty one, so its content must be on disk before it has its name.
+ * That is urgent, so a copy was flushed beforehand where that can be done.
+ */
 static void
 keep_lock_file(void)
 {
-	bool		is_written;
-	int			fd;
-
-	if (lock_file == NULL || pgraft_exists(LOCK_FILE))
+	if (lock_file == NULL)
 		return;
-	fd = open(LOCK_FILE ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, pg_file_create_mode);
-	is_written = fd >= 0 && write(fd, lock_file, strlen(lock_file)) == (ssize_t) strlen(lock_file);
-	if (!is_written || rename(LOCK_FILE ".new", LOCK_FILE) != 0)
-		(void) pgraft_file_failed("write file", LOCK_FILE);
-	if (fd >= 0)
-		close(fd);
+	if (pgraft_exists(LOCK_FILE))
+		pgraft_discard_prepared_file(LOCK_FILE);
+	else if (is_lock_file_prepared)
+		(void) pgraft_place_prepared_file(LOCK_FILE);
+	else
+		(void) pgraft_write_file(LOCK_FILE, lock_file, strlen(lock_file), pg_file_create_mode);
 }
 
 static bool
@@ -260,10 +260,15 @@ pgraft_run_program(const PgraftProgram *program)
 	Messages	messages = {.pipe = {-1, -1}, .is_kept = program->keeps_error};
 	pid_t		parent = getpid();
 	int			lifeline[2] = {-1, -1};
-	pid_t		child = (program->output == NULL || output >= 0) && pipe(lifeline) == 0 &&
-		pipe2(messages.pipe, O_CLOEXEC) == 0 ? fork() : -1;
-	bool		is_done = child >= 0 || pgraft_file_failed("start", program->name);
+	pid_t		child;
+	bool		is_done;
 
+	/* Only for another postgres: the program pgraft moves the files of the data directory. */
+	is_lock_file_prepared = lock_file != NULL && program->path == NULL &&
+		pgraft_prepare_file(LOCK_FILE, lock_file, strlen(lock_file), pg_file_create_mode);
+	child = (program->output == NULL || output >= 0) && pipe(lifeline) == 0 &&
+		pipe2(messages.pipe, O_CLOEXEC) == 0 ? fork() : -1;
+	is_done = child >= 0 || pgraft_file_failed("start", program->name);
 	if (child == 0)
 		become_program(program, output, messages.pipe[1], parent, lifeline);
 	close_if_open(messages.pipe[1]);

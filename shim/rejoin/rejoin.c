@@ -29,11 +29,7 @@
 #include "common/hashfn.h"
 #include "common/relpath.h"
 #include "libpq/pqsignal.h"
-#include "storage/fd.h"
 #include "utils/memutils.h"
-
-#define TASK "rejoin"
-#define FAILURE "rejoin.failed"
 
 /* Of the words that the program gets; see ServerVerb.cs. */
 #define INTERFACE "1"
@@ -58,11 +54,10 @@ static bool
 read_task(Task *task)
 {
 	static const char *const stages[] = {"rewind", "aside", "clone", "place"};
-	char	   *path = pgraft_in_data_dir(TASK);
-	char	   *text = pgraft_read_text(path);
+	char	   *text = pgraft_read_marker(PGRAFT_MARKER_REJOIN);
 	char	   *stage = strsep(&text, " ");
 
-	if (!pgraft_exists(path))
+	if (!pgraft_has_marker(PGRAFT_MARKER_REJOIN))
 		return false;
 	for (size_t i = 0; i < lengthof(stages) && text != NULL; i++)
 		if (strcmp(stage, stages[i]) == 0)
@@ -72,7 +67,7 @@ read_task(Task *task)
 		}
 	ereport(FATAL,
 			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("pgraft: could not read the task in \"%s\"", path),
+			 errmsg("pgraft: could not read the task in \"%s\"", pgraft_marker_path(PGRAFT_MARKER_REJOIN)),
 			 errdetail("This server was being rewound or copied, and its data may be incomplete."),
 			 errhint("Replace the data by a base backup of the primary, and remove that file.")));
 	return false;
@@ -95,7 +90,7 @@ hash_of(const char *source)
 static char *
 recent_failure(const char *source)
 {
-	char	   *path = pgraft_in_data_dir(FAILURE);
+	char	   *path = pgraft_marker_path(PGRAFT_MARKER_REJOIN_FAILED);
 	char	   *text = pgraft_read_text(path);
 	struct stat st;
 
@@ -175,8 +170,6 @@ find_obstacle(void)
 bool
 pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server)
 {
-	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft rejoin", ALLOCSET_SMALL_SIZES);
-	MemoryContext caller = MemoryContextSwitchTo(scratch);
 	const char *refusal = NULL;
 
 	if (order->join != PGRAFT_JOIN_FOLLOW &&
@@ -187,8 +180,6 @@ pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server)
 		server->status = PGRAFT_WRONG_STATE;
 		strlcpy(server->error, refusal, sizeof(server->error));
 	}
-	MemoryContextSwitchTo(caller);
-	MemoryContextDelete(scratch);
 	return refusal == NULL;
 }
 
@@ -198,9 +189,9 @@ pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server)
 bool
 pgraft_plan_rejoin(int32 join, int64 epoch, const char *source)
 {
-	return pgraft_write_text(pgraft_in_data_dir(TASK),
-							 psprintf("%s %s\n", join == PGRAFT_JOIN_CLONE ? "clone" : "rewind",
-									  source_of(epoch, source)));
+	return pgraft_write_marker(PGRAFT_MARKER_REJOIN,
+							   psprintf("%s %s\n", join == PGRAFT_JOIN_CLONE ? "clone" : "rewind",
+										source_of(epoch, source)));
 }
 
 /* Whether the old data is in place, and this server can start as it is.  A stub has no pg_xact. */
@@ -215,8 +206,7 @@ is_unchanged(const Task *task)
 static bool
 end_task(void)
 {
-	return durable_unlink(pgraft_in_data_dir(TASK), LOG) == 0 &&
-		pgraft_remove_tree(pgraft_in_data_dir(PGRAFT_NEXT_RECORD));
+	return pgraft_remove_marker(PGRAFT_MARKER_REJOIN) && pgraft_remove_marker(PGRAFT_MARKER_NEXT_RECORD);
 }
 
 static bool
@@ -225,8 +215,8 @@ give_up(const Task *task, char *refusal)
 	if (!pgraft_create_empty("standby.signal") || !end_task())
 		return false;
 	if (refusal[0] != '\0')
-		(void) pgraft_write_text(pgraft_in_data_dir(FAILURE),
-								 psprintf("%u %s\n", hash_of(task->source), pgraft_make_printable(refusal)));
+		(void) pgraft_write_marker(PGRAFT_MARKER_REJOIN_FAILED,
+								   psprintf("%u %s\n", hash_of(task->source), pgraft_make_printable(refusal)));
 	ereport(LOG, (errmsg("pgraft: this server is starting with its present data, to look for the primary")));
 	return true;
 }
@@ -279,12 +269,6 @@ carry_out(void)
 	while (run_task(&failures))
 		MemoryContextReset(scratch);
 	MemoryContextSwitchTo(caller);
-}
-
-bool
-pgraft_has_rejoin_task(void)
-{
-	return pgraft_exists(pgraft_in_data_dir(TASK));
 }
 
 /*

@@ -14,23 +14,6 @@
 #include "catalog/pg_control.h"
 #include "nodes/pg_list.h"
 
-/* In data_dir: what the member remembers, and will once the data is the primary's. */
-#define PGRAFT_RECORD "database"
-#define PGRAFT_NEXT_RECORD PGRAFT_RECORD ".next"
-
-/* ---- files.c ---- */
-
-extern void pgraft_keep_error(const char *text);
-extern char *pgraft_take_error(void);
-extern bool pgraft_file_failed(const char *action, const char *path);
-extern bool pgraft_exists(const char *path);
-extern bool pgraft_list_directory(const char *path, List **names);
-extern bool pgraft_read_rest(int fd, StringInfo content);
-extern char *pgraft_read_text(const char *path);
-extern bool pgraft_write_text(const char *path, const char *text);
-extern bool pgraft_create_empty(const char *path);
-extern bool pgraft_remove_tree(const char *path);
-
 /* ---- programs.c ---- */
 
 typedef struct PgraftProgram
@@ -59,15 +42,7 @@ PGRAFT_NORETURN extern void pgraft_replace_postmaster(void);
 
 /* ---- identity.c ---- */
 
-/* A line of a timeline history file. */
-typedef struct PgraftFork
-{
-	TimeLineID	ended;
-	XLogRecPtr	lsn;
-} PgraftFork;
-
 extern ControlFileData *pgraft_read_control(const char *directory);
-extern List *pgraft_read_history(const char *directory, TimeLineID timeline);
 extern void pgraft_define_restarted_lsn(void);
 extern bool pgraft_is_other_database(void);
 
@@ -75,7 +50,6 @@ extern bool pgraft_is_other_database(void);
 
 extern void pgraft_keep_wal_mark(void);
 extern bool pgraft_lacks_marked_wal(XLogRecPtr *marked);
-extern bool pgraft_forget_wal_mark(void);
 
 /* ---- restored.c ---- */
 
@@ -84,7 +58,6 @@ extern void pgraft_check_restored_data(void);
 /* ---- rejoin.c: a diverged server becomes a standby, in stages ---- */
 
 extern void pgraft_rejoin_at_start(void);
-extern bool pgraft_has_rejoin_task(void);
 extern bool pgraft_may_rejoin(const PgraftOrder *order, PgraftDatabase *server);
 extern bool pgraft_plan_rejoin(int32 join, int64 epoch, const char *source);
 

@@ -12,8 +12,6 @@
  */
 #include "rejoin/rejoin.h"
 
-#define RESTORED "restored"
-
 /* In the backup_label of data that was rewound, and of a copy that pgraft has made. */
 #define REWIND_LABEL "\nBACKUP METHOD: pg_rewind\n"
 #define CLONE_LABEL "\nLABEL: pgraft rejoin\n"
@@ -24,16 +22,14 @@ is_backup(void)
 {
 	const char *label = pgraft_read_text("backup_label");
 
-	if (label == NULL)
-		return pgraft_exists("backup_label");
-	return strstr(label, REWIND_LABEL) == NULL && strstr(label, CLONE_LABEL) == NULL;
+	return label != NULL && strstr(label, REWIND_LABEL) == NULL && strstr(label, CLONE_LABEL) == NULL;
 }
 
 static bool
 was_primary(void)
 {
 	return pgraft_was_primary_since(1) && !pgraft_exists("backup_label") &&
-		!pgraft_exists(pgraft_in_data_dir(RESTORED));
+		!pgraft_has_marker(PGRAFT_MARKER_RESTORED);
 }
 
 static bool
@@ -64,7 +60,7 @@ begin_as_standby(bool is_older)
 void
 pgraft_check_restored_data(void)
 {
-	bool		is_member = pgraft_exists(pgraft_in_data_dir(PGRAFT_RECORD));
+	bool		is_member = pgraft_has_marker(PGRAFT_MARKER_RECORD);
 	XLogRecPtr	marked;
 	bool		is_older = is_member && pgraft_lacks_marked_wal(&marked);
 
@@ -75,11 +71,11 @@ pgraft_check_restored_data(void)
 				 errdetail("The data was put back from a backup, a snapshot or a copy. The cluster does not count on this server until it has caught up.")));
 	else if (is_member && would_start_writing() && was_primary())
 		is_older = pgraft_is_archive_ahead();
-	if ((is_older || (is_member && is_backup())) && !pgraft_create_empty(pgraft_in_data_dir(RESTORED)))
+	if ((is_older || (is_member && is_backup())) && !pgraft_set_marker(PGRAFT_MARKER_RESTORED))
 		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
 	begin_as_standby(is_older);
 
 	/* A mark that is never reached, as after an accepted loss, would be missed at each start. */
 	if (is_older || !is_member)
-		(void) pgraft_forget_wal_mark();
+		(void) pgraft_remove_marker(PGRAFT_MARKER_WAL_MARK);
 }

@@ -15,7 +15,7 @@
  *
  * Threading: the worker's main thread writes; the postmaster reads before there is one.
  *
- * On failure: a mark that is damaged or missing is none.
+ * On failure: a mark that is damaged or missing is none; one that cannot be read stops the start.
  */
 #include "rejoin/rejoin.h"
 
@@ -29,7 +29,6 @@
 #include "replication/walreceiver.h"
 #include "storage/fd.h"
 
-#define MARK "wal_mark"
 #define MARK_FORMAT "%020llu %08X %016llX %08X"
 #define MARK_BYTES 65
 #define MARK_EVERY_MS 1000
@@ -58,11 +57,10 @@ format_mark(const Mark *mark, char text[MARK_BYTES + 1])
 static bool
 read_mark(Mark *mark)
 {
-	const char *text = pgraft_read_text(pgraft_in_data_dir(MARK));
+	const char *text = pgraft_read_marker(PGRAFT_MARKER_WAL_MARK);
 	char		whole[MARK_BYTES + 1];
 
-	if (text == NULL ||
-		sscanf(text, "%llu %X %llX %X", &mark->system_id, &mark->timeline, &mark->lsn, &mark->checksum) != 4)
+	if (sscanf(text, "%llu %X %llX %X", &mark->system_id, &mark->timeline, &mark->lsn, &mark->checksum) != 4)
 		return false;
 	format_mark(mark, whole);
 	return strncmp(text, whole, MARK_BYTES) == 0;
@@ -155,24 +153,20 @@ flushed_wal(TimeLineID *timeline)
 	return Max(received, replayed);
 }
 
-/* In place and without a flush.  A failure is logged once. */
+/* In place and without a flush. */
 static void
 write_mark(const Mark *mark)
 {
 	static char *path = NULL;
-	static bool has_failed = false;
 	char		text[MARK_BYTES + 1];
-	bool		is_written;
 	int			fd;
 
 	if (path == NULL)
-		path = pgraft_in_data_dir(MARK);
+		path = pgraft_marker_path(PGRAFT_MARKER_WAL_MARK);
 	format_mark(mark, text);
 	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
-	is_written = fd >= 0 && write(fd, text, MARK_BYTES) == MARK_BYTES;
-	if (!is_written && !has_failed)
+	if (fd < 0 || write(fd, text, MARK_BYTES) != MARK_BYTES)
 		(void) pgraft_file_failed("write file", path);
-	has_failed = !is_written;
 	if (fd >= 0)
 		close(fd);
 }
@@ -187,7 +181,6 @@ pgraft_keep_wal_mark(void)
 	static Mark last;
 	static XLogRecPtr last_flushed = 0;
 	static int64 next_ms = 0;
-	static char *record = NULL;
 	TimeLineID	timeline = 0;
 	XLogRecPtr	flushed;
 	Mark		mark;
@@ -196,9 +189,7 @@ pgraft_keep_wal_mark(void)
 		return;
 
 	/* A data_dir that the core has not set up must stay empty. */
-	if (record == NULL)
-		record = pgraft_in_data_dir(PGRAFT_RECORD);
-	if (!pgraft_exists(record))
+	if (!pgraft_has_marker(PGRAFT_MARKER_RECORD))
 		return;
 	if (next_ms == 0 && !read_mark(&last))
 		last = (Mark) {0};
@@ -221,11 +212,11 @@ is_abandoned(const Mark *mark, const char *history_file)
 
 	if (sscanf(history_file, "%8X", &later) != 1 || later <= mark->timeline)
 		return false;
-	foreach(cell, pgraft_read_history(".", later))
+	foreach(cell, pgraft_parse_timelines(pgraft_read_text(psprintf(XLOGDIR "/%s", history_file))))
 	{
-		const PgraftFork *fork = lfirst(cell);
+		const PgraftTimelineLine *fork = lfirst(cell);
 
-		if (fork->ended == mark->timeline)
+		if (fork->timeline == mark->timeline)
 			return fork->lsn < mark->lsn;
 	}
 	return true;
@@ -246,9 +237,10 @@ pgraft_lacks_marked_wal(XLogRecPtr *marked)
 	List	   *names;
 	ListCell   *cell;
 
-	if (control == NULL || !read_mark(&mark) || mark.system_id != control->system_identifier ||
-		!pgraft_list_directory(XLOGDIR, &names))
+	if (control == NULL || !read_mark(&mark) || mark.system_id != control->system_identifier)
 		return false;
+	if (!pgraft_list_directory(XLOGDIR, &names))
+		pgraft_raise_file_error("read directory", XLOGDIR);
 	*marked = mark.lsn;
 	XLogFileName(segment, mark.timeline, (mark.lsn - 1) / wal_segment_size, wal_segment_size);
 	foreach(cell, names)
@@ -268,12 +260,4 @@ pgraft_lacks_marked_wal(XLogRecPtr *marked)
 	}
 	return is_overwritten || control->checkPoint < mark.lsn ||
 		control->checkPointCopy.ThisTimeLineID < mark.timeline;
-}
-
-bool
-pgraft_forget_wal_mark(void)
-{
-	char	   *path = pgraft_in_data_dir(MARK);
-
-	return !pgraft_exists(path) || durable_unlink(path, LOG) == 0;
 }

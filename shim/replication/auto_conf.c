@@ -13,43 +13,12 @@
  */
 #include "replication/replication.h"
 
-#include <unistd.h>
-
 #include "common/file_perm.h"
 #include "common/string.h"
-#include "storage/fd.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 
 #define AUTO_CONF "postgresql.auto.conf"
-#define AUTO_CONF_NEW "postgresql.auto.conf.tmp"
-
-static bool
-read_file(const char *path, StringInfo text)
-{
-	char		part[8192];
-	ssize_t		size;
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-
-	if (fd < 0)
-		return errno == ENOENT;
-	while ((size = read(fd, part, sizeof(part))) > 0)
-		appendBinaryStringInfo(text, part, (int) size);
-	close(fd);
-	return size == 0;
-}
-
-static bool
-write_file(const char *path, const StringInfo text)
-{
-	int			fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, pg_file_create_mode);
-	bool		is_written;
-
-	if (fd < 0)
-		return false;
-	is_written = write(fd, text->data, text->len) == text->len && pg_fsync(fd) == 0;
-	return close(fd) == 0 && is_written;
-}
 
 /* Whether a line of the file is about one of the settings. */
 static bool
@@ -110,7 +79,7 @@ replace_settings(const PgraftSetting *settings, int count, bool *has_changed)
 
 	initStringInfo(&before);
 	initStringInfo(&after);
-	if (!read_file(AUTO_CONF, &before))
+	if (pgraft_try_to_read(&before, AUTO_CONF) == PGRAFT_FILE_UNREADABLE)
 		return false;
 	for (char *line = before.data; *line != '\0';)
 	{
@@ -127,8 +96,7 @@ replace_settings(const PgraftSetting *settings, int count, bool *has_changed)
 		if (settings[i].value != NULL)
 			pgraft_append_setting(&after, settings[i].name, settings[i].value);
 	*has_changed = strcmp(before.data, after.data) != 0;
-	return !*has_changed ||
-		(write_file(AUTO_CONF_NEW, &after) && durable_rename(AUTO_CONF_NEW, AUTO_CONF, LOG) == 0);
+	return !*has_changed || pgraft_write_file(AUTO_CONF, after.data, after.len, pg_file_create_mode);
 }
 
 /* With PostgreSQL's own parser; the path is absolute. */
@@ -154,7 +122,8 @@ pgraft_value_in(const ConfigVariable *item, const char *name)
 }
 
 /*
- * The role that was written last, whether or not a reload has read it; 0 = none.
+ * The role that was written last, whether or not a reload has read it; 0 = none.  If the file
+ * cannot be read, the member may have left its primary, so the present role loses its upstream.
  */
 uint64
 pgraft_written_role(void)
@@ -162,11 +131,13 @@ pgraft_written_role(void)
 	const char *start = "\npgraft.role = '";
 	const char *line;
 	StringInfoData text;
-	uint64		role;
+	uint64		role = pgraft_pack_role(pgraft_role);
 
 	initStringInfo(&text);
-	line = read_file(AUTO_CONF, &text) ? strstr(text.data, start) : NULL;
-	role = line == NULL ? 0 : pgraft_pack_role(line + strlen(start));
+	if (pgraft_try_to_read(&text, AUTO_CONF) == PGRAFT_FILE_UNREADABLE)
+		role -= pgraft_upstream_of(role);
+	else
+		role = (line = strstr(text.data, start)) == NULL ? 0 : pgraft_pack_role(line + strlen(start));
 	pfree(text.data);
 	return role;
 }

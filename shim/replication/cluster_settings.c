@@ -218,7 +218,7 @@ pgraft_apply_settings(const PgraftOrder *order)
 	problem[0] = '\0';
 	if (pgraft_has_settings_error() ||
 		!pgraft_parse_settings(psprintf("%s/" PG_AUTOCONF_FILENAME, DataDir), false, &changes.present) ||
-		(revision != 0 && !pgraft_parse_settings(pgraft_in_data_dir("settings"), true, &changes.wanted)))
+		(revision != 0 && !pgraft_parse_settings(pgraft_marker_path(PGRAFT_MARKER_SETTINGS), true, &changes.wanted)))
 	{
 		strlcpy(problem, "a configuration file has an error; see its log", sizeof(problem));
 		return;
@@ -245,8 +245,6 @@ pgraft_doubt_settings(void)
 void
 pgraft_look_at_settings(PgraftDatabase *seen)
 {
-	if (seen->role == PGRAFT_SERVER_PRIMARY || HotStandbyActive() || seen->is_receiving)
-		pgraft_confirm_start();
 	seen->settings_revision = revision;
 	seen->settings_marks = marks | (pgraft_awaits_promotion() ? PGRAFT_SETTINGS_NO_READS : 0);
 	strlcpy(seen->pending_settings, pending, sizeof(seen->pending_settings));

@@ -29,7 +29,7 @@ on_crash_restart(int code, Datum arg)
 
 	if (proc_exit_inprogress)
 		return;
-	has_task = pgraft_has_rejoin_task();
+	has_task = pgraft_has_marker(PGRAFT_MARKER_REJOIN);
 	if (!has_task && !(pgraft_manage_replication && pgraft_exists("standby.signal")))
 		return;
 	(void) sigprocmask(SIG_BLOCK, &BlockSig, &before);

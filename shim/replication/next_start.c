@@ -24,22 +24,16 @@
 #include "common/hashfn.h"
 #include "libpq/pqsignal.h"
 #include "postmaster/postmaster.h"
-#include "storage/fd.h"
 #include "storage/pg_shmem.h"
 #include "utils/pidfile.h"
 
 #define CHILDREN_LIMIT_S 30
 
-/* In data_dir. */
-#define PENDING "settings.pending"
-#define BEFORE "settings.before"
-#define FAILED "settings.failed"
-
 #define FOR_PROMOTION "# for promotion\n"
 #define TRIAL "PGRAFT_TRIAL_START"
 #define TRIED "PGRAFT_TRIED_START"
 
-/* The first line of BEFORE and of FAILED. */
+/* The first line of settings.before and of settings.failed. */
 static char *
 mark_of(const char *settings)
 {
@@ -50,17 +44,17 @@ mark_of(const char *settings)
 const char *
 pgraft_plan_next_start(const char *settings, bool is_for_promotion)
 {
-	char	   *path = pgraft_in_data_dir(PENDING);
-	char	   *failed = pgraft_read_small_file(pgraft_in_data_dir(FAILED));
+	char	   *failed = pgraft_read_marker(PGRAFT_MARKER_SETTINGS_FAILED);
 	char	   *text = psprintf("%s%s", is_for_promotion && settings[0] != '\0' ? FOR_PROMOTION : "", settings);
 	char	   *mark = mark_of(text);
 
-	if (strcmp(text, pgraft_read_small_file(path)) != 0 &&
-		!(text[0] == '\0' ? pgraft_remove_tree(path) : pgraft_write_text(path, text)))
-		return psprintf("it cannot write \"%s\": %m", path);
+	if (strcmp(text, pgraft_read_marker(PGRAFT_MARKER_SETTINGS_PENDING)) != 0 &&
+		!(text[0] == '\0' ? pgraft_remove_marker(PGRAFT_MARKER_SETTINGS_PENDING) :
+		  pgraft_write_marker(PGRAFT_MARKER_SETTINGS_PENDING, text)))
+		return psprintf("it cannot write \"%s\": %m", pgraft_marker_path(PGRAFT_MARKER_SETTINGS_PENDING));
 	if (strncmp(failed, mark, strlen(mark)) == 0)
 		return psprintf("it does not start with the cluster's settings: %s", failed + strlen(mark));
-	(void) pgraft_remove_tree(pgraft_in_data_dir(FAILED));
+	(void) pgraft_remove_marker(PGRAFT_MARKER_SETTINGS_FAILED);
 	return NULL;
 }
 
@@ -73,7 +67,7 @@ pgraft_is_trial_start(void)
 static bool
 is_unconfirmed(void)
 {
-	return pgraft_exists(pgraft_in_data_dir(BEFORE));
+	return pgraft_has_marker(PGRAFT_MARKER_SETTINGS_BEFORE);
 }
 
 void
@@ -81,8 +75,7 @@ pgraft_confirm_start(void)
 {
 	static bool is_confirmed = false;
 
-	is_confirmed = is_confirmed || !is_unconfirmed() ||
-		durable_unlink(pgraft_in_data_dir(BEFORE), LOG) == 0;
+	is_confirmed = is_confirmed || pgraft_remove_marker(PGRAFT_MARKER_SETTINGS_BEFORE);
 }
 
 static bool
@@ -93,7 +86,7 @@ keep_old_values(const char *mark)
 	ConfigVariable *item;
 
 	if (!pgraft_parse_settings(psprintf("%s/" PG_AUTOCONF_FILENAME, DataDir), false, &present) ||
-		!pgraft_parse_settings(pgraft_in_data_dir(PENDING), true, &item))
+		!pgraft_parse_settings(pgraft_marker_path(PGRAFT_MARKER_SETTINGS_PENDING), true, &item))
 		return false;
 	appendStringInfoString(text, mark);
 	for (; item != NULL; item = item->next)
@@ -103,12 +96,12 @@ keep_old_values(const char *mark)
 
 		pgraft_append_setting(text, value == NULL ? PGRAFT_LINE_UNSET : name, value == NULL ? name : value);
 	}
-	return pgraft_write_text(pgraft_in_data_dir(BEFORE), text->data);
+	return pgraft_write_marker(PGRAFT_MARKER_SETTINGS_BEFORE, text->data);
 }
 
 /* Only those that differ: a file that has never taken the new ones needs no write. */
 static bool
-write_values_of(const char *file)
+write_values_of(PgraftMarker file)
 {
 	PgraftSetting changes[PGRAFT_MOST_CHANGES];
 	ConfigVariable *present;
@@ -117,7 +110,7 @@ write_values_of(const char *file)
 	bool		has_changed;
 
 	if (!pgraft_parse_settings(psprintf("%s/" PG_AUTOCONF_FILENAME, DataDir), false, &present) ||
-		!pgraft_parse_settings(pgraft_in_data_dir(file), true, &item))
+		!pgraft_parse_settings(pgraft_marker_path(file), true, &item))
 		return false;
 	for (; item != NULL && count < PGRAFT_MOST_CHANGES; item = item->next)
 	{
@@ -147,16 +140,16 @@ starts(void)
 static void
 put_back(const char *reason)
 {
-	char	   *before = pgraft_read_small_file(pgraft_in_data_dir(BEFORE));
+	char	   *before = pgraft_read_marker(PGRAFT_MARKER_SETTINGS_BEFORE);
 
 	ereport(WARNING, (errmsg("pgraft: [11] this server does not start with the cluster's new settings, and keeps the old ones")));
-	(void) pgraft_write_text(pgraft_in_data_dir(FAILED), psprintf("%.*s\n%s", (int) strcspn(before, "\n"), before, reason));
-	if (!write_values_of(BEFORE))
+	(void) pgraft_write_marker(PGRAFT_MARKER_SETTINGS_FAILED, psprintf("%.*s\n%s", (int) strcspn(before, "\n"), before, reason));
+	if (!write_values_of(PGRAFT_MARKER_SETTINGS_BEFORE))
 		ereport(FATAL,
 				(errmsg("pgraft: could not put the old settings back into \"%s\"", PG_AUTOCONF_FILENAME),
-				 errdetail("They are kept in \"%s\".", pgraft_in_data_dir(BEFORE)),
+				 errdetail("They are kept in \"%s\".", pgraft_marker_path(PGRAFT_MARKER_SETTINGS_BEFORE)),
 				 errhint("Correct the error above, and start the server again.")));
-	if (!pgraft_remove_tree(pgraft_in_data_dir(BEFORE)))
+	if (!pgraft_remove_marker(PGRAFT_MARKER_SETTINGS_BEFORE))
 		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
 }
 
@@ -166,7 +159,7 @@ try_pending(const char *text)
 	ereport(LOG, (errmsg("pgraft: trying whether this server starts with the cluster's new settings")));
 	if (!keep_old_values(mark_of(text)))
 		return;
-	if (!write_values_of(PENDING) || !starts())
+	if (!write_values_of(PGRAFT_MARKER_SETTINGS_PENDING) || !starts())
 	{
 		put_back(pgraft_take_error());
 		return;
@@ -180,7 +173,7 @@ try_pending(const char *text)
 static void
 wait_for_children(void)
 {
-	const char *line = pgraft_read_small_file("postmaster.pid");
+	const char *line = pgraft_read_text("postmaster.pid") ?: "";
 	unsigned long key;
 	unsigned long id;
 
@@ -216,7 +209,7 @@ start_again(int code, Datum arg)
 void
 pgraft_take_pending_settings(void)
 {
-	char	   *text = pgraft_read_small_file(pgraft_in_data_dir(PENDING));
+	char	   *text = pgraft_read_marker(PGRAFT_MARKER_SETTINGS_PENDING);
 	bool		has_failed = is_unconfirmed() && getenv(TRIED) == NULL;
 
 	(void) unsetenv(TRIED);
@@ -234,7 +227,7 @@ pgraft_take_pending_settings(void)
 		put_back("its start with them did not finish; see its log");
 	else
 		try_pending(text);
-	if (!pgraft_remove_tree(pgraft_in_data_dir(PENDING)))
+	if (!pgraft_remove_marker(PGRAFT_MARKER_SETTINGS_PENDING))
 		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
 	pgraft_replace_postmaster();
 }

@@ -7,7 +7,7 @@
  *
  * Threading: the worker's main thread.
  *
- * On failure: the status and text of PgraftDatabase.
+ * On failure: the status and text of PgraftDatabase, also for an error that an order raises.
  */
 #include "replication/replication.h"
 
@@ -18,7 +18,6 @@
 #include "gate/slots.h"
 #include "postmaster/postmaster.h"
 #include "replication/syncrep.h"
-#include "storage/fd.h"
 #include "utils/memutils.h"
 
 /* As PostgreSQL names it; a file that only the postmaster looks for. */
@@ -26,6 +25,12 @@
 
 /* A standby finds its new primary that soon. */
 #define RETRY_MS "500"
+
+typedef struct Call
+{
+	const PgraftOrder *order;
+	PgraftDatabase *seen;
+} Call;
 
 /* Forces the startup process to tell again what it goes by. */
 static uint32 role_writes = 0;
@@ -106,11 +111,11 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 	else if (!RecoveryInProgress())
 		pgraft_share_leftovers();
 	if (RecoveryInProgress())
-		pgraft_hold_next_timeline();
+		(void) pgraft_set_marker(PGRAFT_MARKER_UNREGISTERED);
 	if (order->upstream != 0)
-		pgraft_open_archive();
+		(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	else if ((HotStandbyActive() && RecoveryInProgress()) || pgraft_awaits_promotion())
-		pgraft_close_archive();
+		(void) pgraft_set_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	if (!is_in_force && GetRecoveryState() != RECOVERY_STATE_DONE)
 		role_writes++;
 	last_role = *order;
@@ -149,68 +154,91 @@ promote(PgraftDatabase *seen)
 
 	/* The order of these files counts, and no second one may stay: see pgraft_restore_script. */
 	pgraft_note_promotion();
-	if (PromoteIsTriggered() && pgraft_has_file(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE)))
+	if (PromoteIsTriggered() && pgraft_has_marker(PGRAFT_MARKER_PROMOTED))
 		return;
+
+	/* PostgreSQL's own file is only a signal, and need not outlive a power failure. */
 	fd = open(PROMOTE_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
-	if (fd < 0 || close(fd) != 0 || !pgraft_write_small_file(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE), "") ||
-		kill(PostmasterPid, SIGUSR1) != 0)
+	if (fd < 0 || close(fd) != 0 || !pgraft_set_marker(PGRAFT_MARKER_PROMOTED) || kill(PostmasterPid, SIGUSR1) != 0)
 		refuse(seen, "cannot promote the server");
 }
 
 /*
  * Before the restart as a standby, which does not read the settings again.
  */
-bool
-pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
+static void
+prepare_standby(const PgraftOrder *order, PgraftDatabase *seen)
 {
 	TimeLineID	timeline;
 	XLogRecPtr	replayed = GetXLogReplayRecPtr(&timeline);
-	int			fd;
 
 	if (!restart_after_crash)
 	{
 		seen->status = PGRAFT_WRONG_STATE;
 		strlcpy(seen->error, "restart_after_crash is off, so this server cannot become a standby automatically",
 				sizeof(seen->error));
-		return false;
+		return;
 	}
 
 	/* One that a promotion has left would promote the standby. */
-	(void) unlink(PROMOTE_FILE);
+	(void) pgraft_remove_file(PROMOTE_FILE);
 	if (order->join != PGRAFT_JOIN_FOLLOW)
 	{
 		pgraft_set_unarchived_aside();
 		if (!pgraft_plan_rejoin(order->join, order->epoch, order->conninfo))
 			refuse(seen, "cannot write to pgraft.data_dir");
-		return seen->status == PGRAFT_OK;
+		return;
 	}
 
 	/* Only where replay was seen to wait: elsewhere the rest of the record is there. */
 	if (GetRecoveryState() == RECOVERY_STATE_ARCHIVE && pgraft_is_torn(replayed, timeline, false) &&
 		!pgraft_cut_torn_record(replayed, timeline))
-	{
 		refuse(seen, "cannot cut off a torn record");
-		return false;
-	}
-	if (access("standby.signal", F_OK) == 0)	/* it may be root's, and not writable */
-		return true;
-	fd = open("standby.signal", O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
-	if (fd < 0 || pg_fsync(fd) != 0 || close(fd) != 0)
+	else if (!pgraft_create_empty("standby.signal"))
 		refuse(seen, "cannot write standby.signal");
-	return seen->status == PGRAFT_OK;
+}
+
+static void
+attempt(void (*work) (void *), const PgraftOrder *order, PgraftDatabase *seen)
+{
+	ErrorData  *error = pgraft_attempt(work, &(Call) {order, seen});
+
+	if (error == NULL)
+		return;
+	seen->status = PGRAFT_IO_ERROR;
+	strlcpy(seen->error, pgraft_make_printable(error->message), sizeof(seen->error));
+}
+
+static void
+prepare_join(void *argument)
+{
+	Call	   *call = argument;
+
+	if (pgraft_may_rejoin(call->order, call->seen))
+		prepare_standby(call->order, call->seen);
 }
 
 /*
- * Begins what the order says, and looks.
+ * Whether the server is ready to restart as a standby; if not, the reason is in *seen.
  */
-void
-pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
+bool
+pgraft_prepare_join(const PgraftOrder *order, PgraftDatabase *seen)
 {
-	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft order",
-												  ALLOCSET_SMALL_SIZES);
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft join", ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(scratch);
 
-	memset(seen, 0, sizeof(*seen));
+	attempt(prepare_join, order, seen);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(scratch);
+	return seen->status == PGRAFT_OK;
+}
+
+static void
+begin_order(void *argument)
+{
+	const PgraftOrder *order = ((Call *) argument)->order;
+	PgraftDatabase *seen = ((Call *) argument)->seen;
+
 	switch ((PgraftOrderCode) order->code)
 	{
 		case PGRAFT_ORDER_SET_ROLE:
@@ -233,7 +261,24 @@ pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
 		case PGRAFT_ORDER_CHECK_UPSTREAMS:
 			break;
 	}
-	pgraft_look_at_database(seen);
+}
+
+/*
+ * Begins what the order says, does the upkeep, and reads the state.
+ */
+void
+pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
+{
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft order",
+												  ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(scratch);
+	RecoveryState state;
+
+	memset(seen, 0, sizeof(*seen));
+	attempt(begin_order, order, seen);
+	state = GetRecoveryState();
+	pgraft_do_upkeep(state);
+	pgraft_look_at_database(state, seen);
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(scratch);
 }

@@ -13,9 +13,15 @@
 
 extern void pgraft_assign_role(const char *newval, void *extra);
 extern void pgraft_role_init(PgraftGate *gate);
-extern void pgraft_note_promotion(void);
-extern void pgraft_look_at_database(PgraftDatabase *seen);
+extern bool pgraft_has_checkpoint(TimeLineID timeline);
+extern void pgraft_look_at_database(RecoveryState state, PgraftDatabase *seen);
 extern bool pgraft_is_shutting_down(void);
+
+/* ---- upkeep.c: what is done without an order ---- */
+
+extern void pgraft_do_upkeep(RecoveryState state);
+extern void pgraft_note_promotion(void);
+extern XLogRecPtr pgraft_oldest_wal(void);
 
 /* ---- receiver.c ---- */
 
@@ -37,7 +43,7 @@ extern void pgraft_end_sessions(void);
 
 extern void pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen);
 extern void pgraft_restore_role(void);
-extern bool pgraft_prepare_standby(const PgraftOrder *order, PgraftDatabase *seen);
+extern bool pgraft_prepare_join(const PgraftOrder *order, PgraftDatabase *seen);
 
 /* ---- auto_conf.c ---- */
 

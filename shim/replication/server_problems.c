@@ -13,7 +13,6 @@
 #include "replication/replication.h"
 
 #include <signal.h>
-#include <unistd.h>
 
 #include "storage/proc.h"
 #include "utils/timestamp.h"
@@ -35,7 +34,7 @@ pgraft_note_start(void)
 {
 	static bool has_started = false;
 
-	if (has_started && access("standby.signal", F_OK) != 0)
+	if (has_started && !pgraft_exists("standby.signal"))
 	{
 		memmove(crashes_ms + 1, crashes_ms, sizeof(crashes_ms) - sizeof(crashes_ms[0]));
 		crashes_ms[0] = pgraft_boot_ms();

@@ -12,8 +12,6 @@
  */
 #include "replication/replication.h"
 
-#include <unistd.h>
-
 #include "access/timeline.h"
 #include "common/controldata_utils.h"
 #include "slots/slots.h"
@@ -53,7 +51,7 @@ find_end(TimeLineID *timeline)
 void
 pgraft_note_start_in_slots(void)
 {
-	if (!IsPostmasterEnvironment || access("standby.signal", F_OK) != 0)
+	if (!IsPostmasterEnvironment || !pgraft_exists("standby.signal"))
 		return;
 
 	/* PostgreSQL would not start with them.  The WAL receiver makes them again. */

@@ -2,6 +2,10 @@
  * state.c
  *	  What PostgreSQL is like now, for the core.
  *
+ * Reading the state changes nothing; orders.c and upkeep.c do that.  A primary that hands over
+ * only flushes its WAL here, because it must report a position that is on disk, and that was
+ * read after the number of commits under way.
+ *
  * Why it is hard: a standby that is asked how much WAL it has must not get any more
  * afterwards.  Its startup process reads the settings when it comes to it, and may
  * have begun a WAL receiver with the old ones.  So the role is in force once that
@@ -19,26 +23,12 @@
 #include "access/xlog_internal.h"
 #include "catalog/pg_control.h"
 #include "common/controldata_utils.h"
-#include "postmaster/bgwriter.h"
 #include "postmaster/postmaster.h"
 #include "replication/walreceiver.h"
 #include "slots/slots.h"
 #include "storage/proc.h"
-#include "storage/procarray.h"
 #include "utils/pidfile.h"
 #include "utils/timestamp.h"
-
-/* How often it is looked what WAL there is; a file is kept for some minutes at least. */
-#define OLDEST_WAL_MS 10000
-
-/* How long a query may hold up a change of roles. */
-#define CONFLICT_MS 50
-#define LASTING_CONFLICT_MS 250
-
-#define WAIT_CLASS(event) ((event) & 0xFF000000U)
-
-/* Between the order to promote this standby and the end of its recovery. */
-static bool is_promoting = false;
 
 /*
  * Assign hook of pgraft.role.
@@ -70,66 +60,15 @@ pgraft_role_init(PgraftGate *gate)
 	gate->torn_at = InvalidXLogRecPtr;
 }
 
-/* From now on no query may hold up replay. */
-void
-pgraft_note_promotion(void)
-{
-	is_promoting = true;
-}
-
-/* What the startup process waits for; 0 = it works, or has not begun. */
-static uint32
-startup_wait_event(void)
-{
-	PGPROC	   *startup = __atomic_load_n(&pgraft_shared()->gate.startup, __ATOMIC_ACQUIRE);
-
-	return startup == NULL ? 0 : *(volatile uint32 *) &startup->wait_event_info;
-}
-
 /* Whether a standby has replayed all WAL that it has, and waits for more. */
 static bool
 has_replayed_all(void)
 {
-	uint32		event = startup_wait_event();
+	PGPROC	   *startup = __atomic_load_n(&pgraft_shared()->gate.startup, __ATOMIC_ACQUIRE);
+	uint32		event = startup == NULL ? 0 : *(volatile uint32 *) &startup->wait_event_info;
 
 	return event == (uint32) WAIT_EVENT_RECOVERY_RETRIEVE_RETRY_INTERVAL ||
 		event == (uint32) WAIT_EVENT_RECOVERY_WAL_STREAM;
-}
-
-/* A slow disk is none: the startup process also waits for its files. */
-static bool
-is_conflict(uint32 event)
-{
-	return WAIT_CLASS(event) == PG_WAIT_LOCK || WAIT_CLASS(event) == PGRAFT_WAIT_BUFFER_PIN ||
-		event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
-		event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE;
-}
-
-/*
- * A query on a standby may hold up replay for max_standby_streaming_delay, 30 s by
- * default, and with it a change of the primary.  It is ended as PostgreSQL would end
- * it then.  Replay also waits for a transaction that has had a snapshot and has none now,
- * so a conflict that lasts ends all.
- */
-static void
-end_conflicting_queries(void)
-{
-	static int64 since_ms = 0;
-	uint32		event = startup_wait_event();
-	bool		is_lasting = pgraft_boot_ms() - since_ms >= LASTING_CONFLICT_MS;
-	TransactionId limit = WAIT_CLASS(event) == PG_WAIT_LOCK || is_lasting ? InvalidTransactionId :
-		XidFromFullTransactionId(ReadNextFullTransactionId());
-	bool		is_due = is_promoting ||
-		pgraft_pack_role(pgraft_role) != pg_atomic_read_u64(&pgraft_shared()->gate.role);
-
-	if (!is_due || !is_conflict(event))
-		since_ms = 0;
-	else if (since_ms == 0)
-		since_ms = pgraft_boot_ms();
-	else if (pgraft_boot_ms() - since_ms >= CONFLICT_MS)
-		for (VirtualTransactionId *vxid = GetConflictingVirtualXIDs(limit, InvalidOid);
-			 VirtualTransactionIdIsValid(*vxid); vxid++)
-			(void) CancelVirtualTransaction(*vxid, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
 }
 
 /* Data that was copied or rewound may have changes that are not in its WAL yet. */
@@ -188,57 +127,33 @@ look_at_standby(PgraftDatabase *seen)
 	seen->has_low_limits = GetRecoveryPauseState() != RECOVERY_NOT_PAUSED && pgraft_has_low_limits();
 }
 
-/*
- * pg_rewind takes the timeline of a server's last checkpoint for the present one, and
- * the first after a promotion may take minutes.
- */
-static bool
-has_checkpoint(int32 timeline)
+/* pg_rewind takes the timeline of a server's last checkpoint for the present one. */
+bool
+pgraft_has_checkpoint(TimeLineID timeline)
 {
-	static int32 last = 0;
-	static int32 requested = 0;
+	static TimeLineID last = 0;
 	bool		is_crc_right;
 
-	if (last == timeline)
-		return true;
-	last = (int32) get_controlfile(DataDir, &is_crc_right)->checkPointCopy.ThisTimeLineID;
-	if (last != timeline && requested != timeline)
-	{
-		requested = timeline;
-		RequestCheckpoint(CHECKPOINT_IMMEDIATE | CHECKPOINT_FORCE);
-	}
+	if (last != timeline)
+		last = get_controlfile(DataDir, &is_crc_right)->checkPointCopy.ThisTimeLineID;
 	return last == timeline;
 }
 
 static void
 look_at_primary(PgraftDatabase *seen)
 {
-	static XLogRecPtr oldest = 0;
-	static int64 next_look_ms = 0;
-	uint64		permit = pgraft_read_permit();
-
 	seen->timeline = (int32) pgraft_timeline();
-	pgraft_release_timeline((TimeLineID) seen->timeline, pgraft_permit_allows(permit, true));
-	if (pgraft_boot_ms() >= next_look_ms)
-	{
-		oldest = pgraft_find_unbroken_wal();
-		pgraft_tend_member_slots(oldest);
-		next_look_ms = pgraft_boot_ms() + OLDEST_WAL_MS;
-	}
-	seen->oldest_lsn = oldest;
+	seen->oldest_lsn = pgraft_oldest_wal();
 	seen->started_lsn = pgraft_started_lsn();
 
 	/* While no commit may begin, what is left is the end of those that were rolled back. */
-	if (permit & PGRAFT_PERMIT_HELD)
+	if (pgraft_read_permit() & PGRAFT_PERMIT_HELD)
 		seen->end_lsn = pgraft_flush_whole_records();
 	else
 		seen->end_lsn = pgraft_flushed_lsn();
 	seen->stalled_ms = pgraft_stalled_ms(seen->end_lsn);
-	pgraft_inherit_wal((TimeLineID) seen->timeline);
-	pgraft_note_recovery_end();
-	seen->has_checkpoint = has_checkpoint(seen->timeline);
+	seen->has_checkpoint = pgraft_has_checkpoint((TimeLineID) seen->timeline);
 	pgraft_list_standbys(seen);
-	pgraft_tend_slots((TimeLineID) seen->timeline);
 }
 
 /*
@@ -248,26 +163,25 @@ look_at_primary(PgraftDatabase *seen)
 bool
 pgraft_is_shutting_down(void)
 {
-	char	   *lock_file = pgraft_read_small_file("postmaster.pid");
-	bool		is_stopping = strstr(lock_file, "\n" PM_STATUS_STOPPING "\n") != NULL;
+	StringInfoData lock_file;
+	bool		is_stopping;
 
-	pfree(lock_file);
+	initStringInfo(&lock_file);
+	is_stopping = pgraft_try_to_read(&lock_file, "postmaster.pid") == PGRAFT_FILE_READ &&
+		strstr(lock_file.data, "\n" PM_STATUS_STOPPING "\n") != NULL;
+	pfree(lock_file.data);
 	return is_stopping;
 }
 
 /*
- * What PostgreSQL is like now.
+ * What PostgreSQL is like now, in the state of recovery that the last upkeep was for.
  */
 void
-pgraft_look_at_database(PgraftDatabase *seen)
+pgraft_look_at_database(RecoveryState state, PgraftDatabase *seen)
 {
 	PgraftGate *gate = &pgraft_shared()->gate;
-	RecoveryState state = GetRecoveryState();
-	uint64		role;
+	uint64		role = pg_atomic_read_u64(&gate->role);
 
-	if (state == RECOVERY_STATE_ARCHIVE)
-		pgraft_enforce_role();
-	role = pg_atomic_read_u64(&gate->role);
 	seen->system_id = GetSystemIdentifier();
 	seen->role_epoch = (int64) pgraft_epoch_of(role);
 	seen->role_upstream = pgraft_upstream_of(role);
@@ -284,7 +198,6 @@ pgraft_look_at_database(PgraftDatabase *seen)
 	{
 		seen->role = PGRAFT_SERVER_STANDBY;
 		look_at_standby(seen);
-		end_conflicting_queries();
 	}
 	else if (state == RECOVERY_STATE_DONE)
 	{
@@ -294,5 +207,5 @@ pgraft_look_at_database(PgraftDatabase *seen)
 	pgraft_count_slots(seen);
 	pgraft_look_at_settings(seen);
 	seen->is_recovered = pgraft_is_recovered();
-	seen->unarchived = pgraft_count_unarchived(state == RECOVERY_STATE_DONE, pgraft_pack_role(pgraft_role));
+	seen->unarchived = pgraft_count_unarchived();
 }

@@ -29,17 +29,17 @@ pgraft_data_dir_path(void)
 char *
 pgraft_socket_path(void)
 {
-	char	   *dir = pgraft_data_dir_path();
-	char	   *path = psprintf("%s/%s", dir, PGRAFT_SOCKET_NAME);
-
-	pfree(dir);
-	return path;
+	return pgraft_in_data_dir(PGRAFT_SOCKET_NAME);
 }
 
 char *
 pgraft_in_data_dir(const char *name)
 {
-	return psprintf("%s/%s", pgraft_data_dir_path(), name);
+	char	   *dir = pgraft_data_dir_path();
+	char	   *path = psprintf("%s/%s", dir, name);
+
+	pfree(dir);
+	return path;
 }
 
 /* With links resolved where that can be done. */

@@ -10,7 +10,6 @@
 
 #include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "access/xlog_internal.h"
 #include "storage/fd.h"
@@ -78,7 +77,6 @@ PgraftFinding *
 pgraft_judge_archive(int32 *count)
 {
 	PgraftFinding *rows = palloc(MOST_FINDINGS * sizeof(PgraftFinding));
-	char	   *dropped = pgraft_in_data_dir(PGRAFT_DROPPED_FILE);
 	int			overdue;
 
 	*count = 0;
@@ -87,14 +85,15 @@ pgraft_judge_archive(int32 *count)
 	overdue = count_overdue();
 	if (overdue > 0)
 		rows[(*count)++] = judge_backlog(overdue);
-	if (access(dropped, F_OK) == 0)
+	if (pgraft_has_marker(PGRAFT_MARKER_DROPPED))
 		rows[(*count)++] = (PgraftFinding) {
 			.subject = "archive_mode",
 			.severity = "critical",
 			.text = "this server was rewound or copied before it had archived all its WAL: the archive can have a gap",
-			.advice = psprintf("%s lists the files. If the archive lacks one of them, make a new base backup. Then remove the list.", dropped)
+			.advice = psprintf("%s lists the files. If the archive lacks one of them, make a new base backup. Then remove the list.",
+							   pgraft_marker_path(PGRAFT_MARKER_DROPPED))
 		};
-	if (recoveryRestoreCommand[0] == '\0' && access(pgraft_in_data_dir(PGRAFT_REFUSES_FILE), F_OK) == 0)
+	if (recoveryRestoreCommand[0] == '\0' && pgraft_has_marker(PGRAFT_MARKER_ARCHIVE_REFUSES))
 		rows[(*count)++] = (PgraftFinding) {
 			.subject = "restore_command",
 			.severity = "warning",

@@ -7,7 +7,7 @@
 #ifndef PGRAFT_SHARED_H
 #define PGRAFT_SHARED_H
 
-#include "settings/settings.h"
+#include "shared/files.h"
 
 #include <signal.h>
 
@@ -187,6 +187,27 @@ extern uint32 pgraft_checksum(const void *bytes, size_t size);
 /* ---- segments.c ---- */
 
 extern char *pgraft_find_gap(TimeLineID timeline, XLogSegNo *oldest, XLogSegNo wanted);
+
+/* ---- end_of_wal.c ---- */
+
+extern int	pgraft_open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags);
+extern XLogRecPtr pgraft_find_end_of_wal(XLogRecPtr start, TimeLineID timeline);
+
+/* ---- timelines.c ---- */
+
+/* The position is where the timeline ends in a history file, and where it begins in "timelines". */
+typedef struct PgraftTimelineLine
+{
+	TimeLineID	timeline;
+	XLogRecPtr	lsn;
+} PgraftTimelineLine;
+
+extern List *pgraft_parse_timelines(const char *text);
+
+/* ---- attempt.c ---- */
+
+extern ErrorData *pgraft_attempt(void (*work) (void *), void *argument);
+extern void pgraft_log_error(ErrorData *error);
 
 /* ---- spawn.c ---- */
 

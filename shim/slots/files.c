@@ -13,10 +13,10 @@
  */
 #include "slots/slots.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include "access/rewriteheap.h"
+#include "common/file_perm.h"
 #include "storage/fd.h"
 
 #define MARK "pg_replslot/%s/pgraft"
@@ -25,45 +25,11 @@
 #define MARK_CHECKED "checked\n"
 #define SNAPSHOT "pg_logical/snapshots/%X-%X.snap"
 
-PGRAFT_NORETURN static void
-fail(const char *verb, const char *path)
-{
-	ereport(ERROR, (errcode_for_file_access(), errmsg("pgraft: could not %s file \"%s\": %m", verb, path)));
-}
-
-/* False if there is no such file. */
-static bool
-append_file(StringInfo to, const char *path)
-{
-	char		part[8192];
-	ssize_t		size;
-	int			fd = open(path, O_RDONLY | O_CLOEXEC);
-
-	if (fd < 0 && (errno == ENOENT || errno == ENOTDIR))
-		return false;
-	if (fd < 0)
-		fail("open", path);
-	while ((size = read(fd, part, sizeof(part))) > 0)
-		appendBinaryStringInfo(to, part, (int) size);
-	if (close(fd) != 0 || size < 0)
-		fail("read", path);
-	return true;
-}
-
 static void
 replace_file(const char *path, const char *bytes, size_t size)
 {
-	char	   *next = psprintf("%s.tmp", path);
-	int			fd = BasicOpenFile(next, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC);
-	bool		is_written;
-
-	if (fd < 0)
-		fail("create", next);
-	errno = ENOSPC;
-	is_written = write(fd, bytes, size) == (ssize_t) size;
-	if (close(fd) != 0 || !is_written)
-		fail("write", next);
-	(void) durable_rename(next, path, ERROR);
+	if (!pgraft_write_file(path, bytes, size, pg_file_create_mode))
+		pgraft_raise_file_error("write file", path);
 }
 
 /* False if the slot has none; *mark is all zeros then. */
@@ -78,7 +44,7 @@ pgraft_read_mark(const char *slot, PgraftSlotMark *mark)
 
 	*mark = (PgraftSlotMark) {0};
 	initStringInfo(&text);
-	if (!append_file(&text, path))
+	if (!pgraft_append_file(&text, path))
 		return false;
 
 	/* One that is damaged counts as that of a copy, which is checked before it is used. */
@@ -113,7 +79,7 @@ pgraft_list_marked(void)
 	List	   *names = NIL;
 
 	while ((entry = ReadDir(directory, "pg_replslot")) != NULL)
-		if (strchr(entry->d_name, '.') == NULL && access(psprintf(MARK, entry->d_name), F_OK) == 0)
+		if (strchr(entry->d_name, '.') == NULL && pgraft_exists(psprintf(MARK, entry->d_name)))
 			names = lappend(names, pstrdup(entry->d_name));
 	FreeDir(directory);
 	return names;
@@ -123,7 +89,7 @@ pgraft_list_marked(void)
 void
 pgraft_append_snapshot(StringInfo message, XLogRecPtr lsn)
 {
-	(void) append_file(message, psprintf(SNAPSHOT, LSN_FORMAT_ARGS(lsn)));
+	(void) pgraft_append_file(message, psprintf(SNAPSHOT, LSN_FORMAT_ARGS(lsn)));
 }
 
 void
@@ -175,7 +141,7 @@ is_logical_on_disk(const char *directory)
 	ReplicationSlotPersistentData data = {0};
 	StringInfo	state = makeStringInfo();
 
-	if (append_file(state, psprintf("%s/state", directory)) && state->len >= (int) sizeof(data))
+	if (pgraft_append_file(state, psprintf("%s/state", directory)) && state->len >= (int) sizeof(data))
 		memcpy(&data, state->data + state->len - sizeof(data), sizeof(data));
 	return PGRAFT_IS_LOGICAL(&data);
 }
@@ -193,6 +159,6 @@ pgraft_discard_logical_copies(void)
 		char	   *path = psprintf("pg_replslot/%s", (char *) lfirst(cell));
 
 		if (is_logical_on_disk(path) && rename(path, psprintf("%s.tmp", path)) != 0)
-			fail("rename", path);
+			pgraft_raise_file_error("rename directory", path);
 	}
 }

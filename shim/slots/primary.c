@@ -9,19 +9,17 @@
  * has come past the fork is removed.  The others keep the fork in their mark until their
  * consumer has connected with a position before it.
  *
- * Threading: the worker's main thread, which looks before the server gets a permit; a
+ * Threading: the worker's main thread, whose upkeep comes before the server gets a permit; a
  * consumer's WAL sender.
  *
- * On failure: a line in the log, and the next look tries again.  Until then the slot's
+ * On failure: a line in the log, and the next pass tries again.  Until then the slot's
  * consumer is refused.
  */
 #include "slots/slots.h"
 
 #include "access/timeline.h"
 #include "replication/walsender.h"
-#include "storage/lwlock.h"
 #include "storage/standby.h"
-#include "utils/memutils.h"
 
 #define START_OVER "Drop the slot if it exists, create it, and copy the consumer's data again."
 
@@ -74,8 +72,10 @@ take_over(const ReplicationSlotPersistentData *data, PgraftSlotMark mark, TimeLi
 
 /* After a promotion without management, a copy has simply been used. */
 static void
-mark_slot(const ReplicationSlotPersistentData *data, TimeLineID timeline)
+mark_slot(void *slot)
 {
+	const ReplicationSlotPersistentData *data = slot;
+	TimeLineID	timeline = pgraft_timeline();
 	PgraftSlotMark mark;
 	bool		is_marked = pgraft_read_mark(NameStr(data->name), &mark);
 
@@ -87,37 +87,22 @@ mark_slot(const ReplicationSlotPersistentData *data, TimeLineID timeline)
 		pgraft_write_mark(NameStr(data->name), (PgraftSlotMark) {.timeline = timeline});
 }
 
-/* An error would end the worker.  One for a slot that was just dropped is not worth a line. */
+/* The error for a slot that was just dropped is not worth a line. */
 static bool
-try_to_mark(const ReplicationSlotPersistentData *data, TimeLineID timeline, bool may_log)
+try_to_mark(ReplicationSlotPersistentData *data, bool may_log)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	volatile bool is_done = true;
+	ErrorData  *error = pgraft_attempt(mark_slot, data);
 
-	PG_TRY();
-	{
-		mark_slot(data, timeline);
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(caller);
-		LWLockReleaseAll();
-		if (MyReplicationSlot != NULL)
-			ReplicationSlotRelease();
-		if (may_log && SearchNamedReplicationSlot(NameStr(data->name), true) != NULL)
-			EmitErrorReport();
-		FlushErrorState();
-		is_done = false;
-	}
-	PG_END_TRY();
-	return is_done;
+	if (error != NULL && may_log && SearchNamedReplicationSlot(NameStr(data->name), true) != NULL)
+		pgraft_log_error(error);
+	return error == NULL;
 }
 
 /*
- * At each look at a primary.
+ * In each pass of upkeep on a primary.
  */
 void
-pgraft_tend_slots(TimeLineID timeline)
+pgraft_tend_slots(void)
 {
 	static PgraftSlotList before;
 	static PgraftSlotList now;
@@ -132,7 +117,7 @@ pgraft_tend_slots(TimeLineID timeline)
 	was_managed = is_managed;
 	has_failed = false;
 	for (int i = 0; i < now.count; i++)
-		has_failed |= !try_to_mark(&now.slots[i].data, timeline, may_log);
+		has_failed |= !try_to_mark(&now.slots[i].data, may_log);
 	pgraft_copy_slot_list(&before, &now);
 	pg_atomic_fetch_add_u32(&pgraft_shared()->gate.standbys.slot_moves, 1);
 	pgraft_wake_physical_senders();

@@ -123,7 +123,7 @@ extern void pgraft_want_older_files(XLogRecPtr from);
 
 extern void pgraft_serve_member(bool takes_slots);
 extern bool pgraft_receive_slots(const char *message, int size, bool has_asked);
-extern void pgraft_tend_slots(TimeLineID timeline);
+extern void pgraft_tend_slots(void);
 extern XLogRecPtr pgraft_check_consumer(XLogRecPtr start_lsn);
 extern int32 pgraft_find_in_slots(PgraftFinding *findings);
 extern char *pgraft_missing_slots_query(void);

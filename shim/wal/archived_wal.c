@@ -24,20 +24,14 @@
  * Threading: the postmaster, the worker's main thread and the WAL receiver write files in
  * data_dir; the script reads them for the startup process.
  *
- * On failure: the archive stays open.  A standby that replays past a fork is rewound.
+ * On failure: without the marker "timelines" readable nothing is restored.  If the archive cannot
+ * be closed it stays open, and a standby that replays past a fork is rewound.
  */
 #include "wal/wal.h"
-
-#include <fcntl.h>
-#include <unistd.h>
 
 #include "access/xlog_internal.h"
 #include "catalog/pg_control.h"
 #include "common/controldata_utils.h"
-
-/* MemberRecordFile.cs writes it: a line for each timeline, with its number and first LSN. */
-#define TIMELINES "timelines"
-#define CLOSED "archive_closed"
 
 /*
  * PostgreSQL removes the file "promote" when it stops looking for a timeline to follow.  The
@@ -46,9 +40,9 @@
  */
 const char *const pgraft_restore_script =
 	"d=$PGRAFT_MEMBER_DIR\n"
-	"if [ -e " PGRAFT_RECOVERED_FILE " ]; then restore; exit; fi\n"
+	"if [ -e pgraft.recovered ]; then restore; exit; fi\n"
 	"[ ! -e standby.signal ] || trap 'case $? in 126|127) exit 1; esac' EXIT\n"
-	"is_promoted() { [ -e \"$d/" PGRAFT_PROMOTED_FILE "\" ] && [ ! -e promote ]; }\n"
+	"is_promoted() { [ -e \"$d/promoted\" ] && [ ! -e promote ]; }\n"
 	"forks() { echo $(grep -v '^#' $1 | cut -f1,2); }\n"
 	"leads_through_data() {\n"
 	"  own=pg_wal/$(printf %08X $PGRAFT_DATA_TIMELINE).history\n"
@@ -62,7 +56,7 @@ const char *const pgraft_restore_script =
 	"    leads_through_data $1 $2 ||\n"
 	"    ! echo \"pgraft: $1 is not restored: this server has WAL that is not in that timeline's history\" >&2\n"
 	"}\n"
-	"if [ ! -e \"$d/" TIMELINES "\" ]; then restore && { [ $1 = ${1%.history} ] || fits_data $1 $2; }; exit; fi\n"
+	"if [ ! -e \"$d/timelines\" ]; then restore && { [ $1 = ${1%.history} ] || fits_data $1 $2; }; exit; fi\n"
 	"before= expected=\n"
 	"if [ $1 != ${1%.history} ]; then\n"
 	"  wanted=$((0x${1%.history}))\n"
@@ -72,17 +66,17 @@ const char *const pgraft_restore_script =
 	"      restore </dev/null || exit\n"
 	"      [ \" $(forks $2)\" = \"$expected\" ] && fits_data $1 $2; exit\n"
 	"    fi\n"
-	"  done <\"$d/" TIMELINES "\"\n"
+	"  done <\"$d/timelines\"\n"
 	"  [ $wanted -le $PGRAFT_DATA_TIMELINE ] || is_promoted || exit 1\n"
 	"  restore && fits_data $1 $2; exit\n"
 	"else\n"
-	"  [ ! -e \"$d/" CLOSED "\" ] || exit 1\n"
+	"  [ ! -e \"$d/archive_closed\" ] || exit 1\n"
 	"  wanted=$((0x${1%????????????????})) segment=${1#????????}\n"
 	"  end=$(((0x${segment%????????} << 32) + (0x${segment#????????} + 1) * $PGRAFT_SEGMENT_BYTES))\n"
 	"  while read -r timeline start; do\n"
 	"    [ \"$before\" != $wanted ] || [ $end -le $(((0x${start%/*} << 32) + 0x${start#*/})) ] || exit 1\n"
 	"    before=$timeline\n"
-	"  done <\"$d/" TIMELINES "\"\n"
+	"  done <\"$d/timelines\"\n"
 	"fi\n"
 	"restore";
 
@@ -90,24 +84,22 @@ const char *const pgraft_restore_script =
 bool
 pgraft_is_of_ended_timeline(const char *name)
 {
-	const char *text = pgraft_read_small_file(pgraft_in_data_dir(TIMELINES));
 	TimeLineID	wanted;
 	TimeLineID	before = 0;
-	TimeLineID	timeline;
 	XLogSegNo	segment = 0;
-	uint32		high;
-	uint32		low;
-	int			length;
+	ListCell   *cell;
 
 	if (IsXLogFileName(name) || IsBackupHistoryFileName(name))
 		XLogFromFileName(name, &wanted, &segment, wal_segment_size);
 	else if (!IsTLHistoryFileName(name) || sscanf(name, "%8X", &wanted) != 1)
 		return false;
-	for (; sscanf(text, "%u %X/%X%n", &timeline, &high, &low, &length) == 3; text += length)
+	foreach(cell, pgraft_parse_timelines(pgraft_read_marker(PGRAFT_MARKER_TIMELINES)))
 	{
+		const PgraftTimelineLine *line = lfirst(cell);
+
 		if (before == wanted)
-			return (segment + 1) * wal_segment_size <= ((uint64) high << 32 | low);
-		before = timeline;
+			return (segment + 1) * wal_segment_size <= line->lsn;
+		before = line->timeline;
 	}
 	return false;
 }
@@ -116,33 +108,24 @@ pgraft_is_of_ended_timeline(const char *name)
 bool
 pgraft_is_foreign_timeline(TimeLineID timeline, XLogRecPtr start)
 {
-	const char *text = pgraft_read_small_file(pgraft_in_data_dir(TIMELINES));
+	const char *text = pgraft_read_marker(PGRAFT_MARKER_TIMELINES);
+	ListCell   *cell;
 
-	return text[0] != '\0' &&
-		strstr(psprintf("\n%s", text), psprintf("\n%u %X/%X\n", timeline, LSN_FORMAT_ARGS(start))) == NULL;
-}
+	foreach(cell, pgraft_parse_timelines(text))
+	{
+		const PgraftTimelineLine *line = lfirst(cell);
 
-/* Not synced: every start decides again. */
-void
-pgraft_close_archive(void)
-{
-	int			fd = open(pgraft_in_data_dir(CLOSED), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-
-	if (fd >= 0)
-		close(fd);
-}
-
-void
-pgraft_open_archive(void)
-{
-	(void) unlink(pgraft_in_data_dir(CLOSED));
+		if (line->timeline == timeline && line->lsn == start)
+			return false;
+	}
+	return text[0] != '\0';
 }
 
 /* How much of its timeline the data may contain; 0 for a backup, which can go either way. */
 static XLogRecPtr
 end_of_data(const ControlFileData *control, TimeLineID timeline)
 {
-	if (pgraft_has_file("backup_label") || !XLogRecPtrIsInvalid(control->backupStartPoint))
+	if (pgraft_exists("backup_label") || !XLogRecPtrIsInvalid(control->backupStartPoint))
 		return InvalidXLogRecPtr;
 	if (!XLogRecPtrIsInvalid(control->minRecoveryPoint))
 		return control->minRecoveryPoint;
@@ -158,7 +141,7 @@ pgraft_prepare_restore(void)
 	bool		is_crc_right;
 	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
 	TimeLineID	timeline = Max(control->minRecoveryPointTLI, control->checkPointCopy.ThisTimeLineID);
-	bool		is_standby = pgraft_has_file("standby.signal");
+	bool		is_standby = pgraft_exists("standby.signal");
 	XLogRecPtr	end = is_standby && pgraft_manage_replication ? end_of_data(control, timeline) : 0;
 
 	if (setenv("PGRAFT_DATA_TIMELINE", psprintf("%u", timeline), 1) != 0 ||
@@ -166,11 +149,11 @@ pgraft_prepare_restore(void)
 		setenv("PGRAFT_SEGMENT_BYTES", psprintf("%d", wal_segment_size), 1) != 0)
 		ereport(FATAL, (errmsg("pgraft: could not set an environment variable: %m")));
 	if (is_standby)
-		(void) unlink(pgraft_in_data_dir(PGRAFT_PROMOTED_FILE));
-	if (is_standby && pgraft_manage_replication && pgraft_has_file(pgraft_in_data_dir(TIMELINES)) &&
-		!pgraft_has_file("backup_label") && XLogRecPtrIsInvalid(control->backupStartPoint))
-		pgraft_close_archive();
+		(void) pgraft_remove_marker(PGRAFT_MARKER_PROMOTED);
+	if (is_standby && pgraft_manage_replication && pgraft_has_marker(PGRAFT_MARKER_TIMELINES) &&
+		!pgraft_exists("backup_label") && XLogRecPtrIsInvalid(control->backupStartPoint))
+		(void) pgraft_set_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	else
-		pgraft_open_archive();
+		(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	pfree(control);
 }

@@ -38,8 +38,9 @@ history_path(TimeLineID timeline)
 bool
 pgraft_has_history(TimeLineID timeline)
 {
-	return pgraft_has_file(history_path(timeline)) &&
-		strcmp(pgraft_read_small_file(history_path(timeline)), PGRAFT_STAND_IN) != 0;
+	const char *text = pgraft_read_text(history_path(timeline));
+
+	return text != NULL && strcmp(text, PGRAFT_STAND_IN) != 0;
 }
 
 /*
@@ -49,42 +50,16 @@ void
 pgraft_remove_last_stand_ins(TimeLineID reached)
 {
 	for (TimeLineID newest = findNewestTimeLine(reached); newest > reached && !pgraft_has_history(newest); newest--)
-		if (unlink(history_path(newest)) != 0)
-			ereport(LOG, (errmsg("pgraft: could not remove \"%s\": %m", history_path(newest))));
-}
-
-bool
-pgraft_is_unregistered(void)
-{
-	return pgraft_has_file(pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE));
+		(void) pgraft_remove_file(history_path(newest));
 }
 
 /* Whether a file in pg_wal has the number of a timeline on which this server never had a permit. */
 bool
 pgraft_is_of_unregistered_timeline(const char *name)
 {
-	const char *number = pgraft_read_small_file(pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE));
+	const char *number = pgraft_read_marker(PGRAFT_MARKER_UNREGISTERED);
 
 	return number[0] != '\0' && strncmp(name, number, strlen(number)) == 0;
-}
-
-static void
-write_unregistered(const char *number)
-{
-	char	   *path = pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE);
-
-	if (!pgraft_write_small_file(path, number))
-		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", path)));
-}
-
-/*
- * On a standby, for whenever and by whomever it is promoted.
- */
-void
-pgraft_hold_next_timeline(void)
-{
-	if (!pgraft_is_unregistered())
-		write_unregistered("");
 }
 
 /* Marked first: the checkpointer takes a segment without a status for one to be archived. */
@@ -97,7 +72,7 @@ take_back_partial(const TimeLineHistoryEntry *parent)
 
 	XLogFileName(name, parent->tli, (parent->end - 1) / wal_segment_size, wal_segment_size);
 	partial = psprintf("%s.partial", name);
-	if (!pgraft_has_file(psprintf(XLOGDIR "/%s", partial)))
+	if (!pgraft_exists(psprintf(XLOGDIR "/%s", partial)))
 		return;
 	XLogArchiveForceDone(name);
 	StatusFilePath(status, partial, ".ready");
@@ -113,37 +88,33 @@ complete_promotion(TimeLineID own)
 
 	if (list_length(history) < 2)
 		return;
-	write_unregistered(psprintf("%08X", own));
+	(void) pgraft_write_marker(PGRAFT_MARKER_UNREGISTERED, psprintf("%08X", own));
 	parent = lsecond(history);
 	take_back_partial(parent);
 	for (TimeLineID skipped = parent->tli + 1; skipped < own; skipped++)
 	{
 		char	   *real = psprintf("%s.skipped", history_path(skipped));
 
-		if (pgraft_has_file(real))
+		if (pgraft_exists(real))
 			(void) durable_rename(real, history_path(skipped), LOG);
 	}
 }
 
 /*
- * At each look at a primary.  It becomes a standby only in a restart, with another worker.
+ * In each pass of upkeep on a primary.  It becomes a standby only in a restart, with another worker.
  */
 void
 pgraft_release_timeline(TimeLineID own, bool has_permit)
 {
 	static bool is_complete = false;
 	static bool is_released = false;
-	char	   *path;
 
-	if (!is_complete && pgraft_is_unregistered())
+	if (!is_complete && pgraft_has_marker(PGRAFT_MARKER_UNREGISTERED))
 		complete_promotion(own);
 	is_complete = true;
 	if (is_released || !has_permit)
 		return;
-	path = pgraft_in_data_dir(PGRAFT_UNREGISTERED_FILE);
-	is_released = true;
-	if (unlink(path) == 0 && XLogArchivingActive())
+	is_released = pgraft_remove_marker(PGRAFT_MARKER_UNREGISTERED);
+	if (is_released && XLogArchivingActive())
 		PgArchWakeup();
-	else if (pgraft_has_file(path))
-		ereport(LOG, (errmsg("pgraft: could not remove \"%s\", so no WAL is archived: %m", path)));
 }

@@ -18,10 +18,6 @@
  */
 #include "wal/wal.h"
 
-#include <unistd.h>
-
-#define USED_TARGET "pgraft.used_target"
-
 static char *
 describe_target(void)
 {
@@ -43,20 +39,20 @@ describe_target(void)
 static bool
 is_new_target(const char *target)
 {
-	return target[0] != '\0' && strcmp(target, pgraft_read_small_file(USED_TARGET)) != 0;
+	return target[0] != '\0' && strcmp(target, pgraft_read_marker(PGRAFT_MARKER_USED_TARGET)) != 0;
 }
 
 static void
-write_or_stop(const char *path, const char *text)
+write_or_stop(PgraftMarker marker, const char *text)
 {
-	if (!pgraft_write_small_file(path, text))
-		ereport(FATAL, (errcode_for_file_access(), errmsg("pgraft: could not write file \"%s\": %m", path)));
+	if (!pgraft_write_marker(marker, text))
+		pgraft_raise_file_error("write file", pgraft_marker_path(marker));
 }
 
 bool
 pgraft_is_recovered(void)
 {
-	return pgraft_has_file(PGRAFT_RECOVERED_FILE);
+	return pgraft_has_marker(PGRAFT_MARKER_RECOVERED);
 }
 
 /*
@@ -66,14 +62,14 @@ void
 pgraft_note_recovery(void)
 {
 	char	   *target = describe_target();
-	bool		is_new = is_new_target(target);
+	bool		is_new = pgraft_manage_replication && is_new_target(target);
 
 	if (!pgraft_manage_replication)
 		return;
-	if (pgraft_has_file("recovery.signal") || (is_new && pgraft_has_file("standby.signal")))
-		write_or_stop(PGRAFT_RECOVERED_FILE, target);
+	if (pgraft_exists("recovery.signal") || (is_new && pgraft_exists("standby.signal")))
+		write_or_stop(PGRAFT_MARKER_RECOVERED, target);
 	if (is_new)
-		write_or_stop(USED_TARGET, target);
+		write_or_stop(PGRAFT_MARKER_USED_TARGET, target);
 }
 
 /*
@@ -84,16 +80,17 @@ pgraft_ignore_used_target(void)
 {
 	if (!pgraft_manage_replication || pgraft_is_recovered())
 		return;
-	if (recoveryTarget != RECOVERY_TARGET_UNSET && pgraft_has_file("standby.signal"))
+	if (recoveryTarget != RECOVERY_TARGET_UNSET && pgraft_exists("standby.signal"))
 		ereport(LOG,
 				(errmsg("pgraft: ignoring the recovery target that an earlier recovery has left in the settings"),
-				 errhint("To recover to the same target again, remove the file \"%s\" and restart.", USED_TARGET)));
+				 errhint("To recover to the same target again, remove the file \"%s\" and restart.",
+						 pgraft_marker_path(PGRAFT_MARKER_USED_TARGET))));
 	recoveryTarget = RECOVERY_TARGET_UNSET;
 	recoveryTargetTimeLineGoal = RECOVERY_TARGET_TIMELINE_LATEST;
 }
 
 /*
- * At each look at a primary, which may have started before it was managed.  One whose member
+ * In each pass of upkeep on a primary, which may have started before it was managed.  One whose member
  * has never been a part of a managed database is left alone anyway, or begins a new one.
  */
 void
@@ -102,8 +99,8 @@ pgraft_note_recovery_end(void)
 	static bool is_noted = false;
 
 	if (!is_noted && is_new_target(describe_target()))
-		(void) pgraft_write_small_file(USED_TARGET, describe_target());
+		(void) pgraft_write_marker(PGRAFT_MARKER_USED_TARGET, describe_target());
 	is_noted = true;
-	if (pgraft_is_recovered() && !pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
-		(void) unlink(PGRAFT_RECOVERED_FILE);
+	if (pgraft_is_recovered() && !pgraft_has_marker(PGRAFT_MARKER_RECORD))
+		(void) pgraft_remove_marker(PGRAFT_MARKER_RECOVERED);
 }

@@ -105,7 +105,7 @@ pgraft_prepare_standby_start(void)
 	bool		is_crc_right;
 	ControlFileData *control;
 
-	if (!pgraft_has_role() || pgraft_is_recovered() || access("standby.signal", F_OK) != 0)
+	if (!pgraft_has_role() || pgraft_is_recovered() || !pgraft_exists("standby.signal"))
 		return;
 	control = get_controlfile(DataDir, &is_crc_right);
 	if (is_crc_right)
@@ -114,7 +114,7 @@ pgraft_prepare_standby_start(void)
 
 		pgraft_remove_last_stand_ins(reached);
 		remove_short_segments(reached);
-		if (pgraft_manage_replication && access("backup_label", F_OK) != 0)
+		if (pgraft_manage_replication && !pgraft_exists("backup_label"))
 			stay_if_past_fork(control);
 	}
 	pfree(control);

@@ -80,15 +80,13 @@ start_of_primary_timeline(WalReceiverConn *connection)
 	char	   *name;
 	char	   *content;
 	int			length;
-	uint32		high = 0;
-	uint32		low = 0;
+	List	   *forks;
 
 	if (primary_timeline == 1)
 		return InvalidXLogRecPtr;
 	walrcv_readtimelinehistoryfile(connection, primary_timeline, &name, &content, &length);
-	for (char *rest = pnstrdup(content, length); rest != NULL;)
-		(void) sscanf(strsep(&rest, "\n"), "%*u %X/%X", &high, &low);
-	return (uint64) high << 32 | low;
+	forks = pgraft_parse_timelines(pnstrdup(content, length));
+	return forks == NIL ? InvalidXLogRecPtr : ((PgraftTimelineLine *) llast(forks))->lsn;
 }
 
 /* The member writes down the timelines before it names a primary; a new copy has named its own. */
@@ -124,7 +122,7 @@ identify_system(WalReceiverConn *connection, TimeLineID *timeline)
 	require_registered_timeline(connection);
 	(void) GetXLogReplayRecPtr(&replayed_on);
 	fetch_histories(connection, Max(replayed_on, 1));
-	pgraft_open_archive();
+	(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	return system_id;
 }
 

@@ -36,12 +36,6 @@
 #include "shared/archive_status.h"
 #include "storage/fd.h"
 
-/* In data_dir, a name a line. */
-#define INHERITED "inherited"
-
-/* In the data directory, during a rewind or a copy. */
-#define KEPT "pgraft.unarchived"
-
 #define COUNT_MS 250
 
 /*
@@ -59,23 +53,23 @@
  * primary tries that with its history file, right after the archive has taken it.
  */
 const char *const pgraft_archive_script =
-	"if [ -e standby.signal ] && [ ! -e \"$PGRAFT_MEMBER_DIR/" INHERITED "\" ]; then\n"
+	"if [ -e standby.signal ] && [ ! -e \"$PGRAFT_MEMBER_DIR/inherited\" ]; then\n"
 	"  echo \"pgraft: $1 is not archived before this server is a member of its cluster\" >&2; exit 1\n"
 	"fi\n"
 	"waits=50\n"
-	"while [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_UNREGISTERED_FILE "\" ] && [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_RECORD_FILE "\" ] &&\n"
-	"  [ ! -e standby.signal ] && [ ! -e " PGRAFT_RECOVERED_FILE " ]; do\n"
-	"  [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_PROMOTED_FILE "\" ] && [ $((waits -= 1)) -gt 0 ] && sleep 0.1 && continue\n"
+	"while [ -e \"$PGRAFT_MEMBER_DIR/unregistered\" ] && [ -e \"$PGRAFT_MEMBER_DIR/database\" ] &&\n"
+	"  [ ! -e standby.signal ] && [ ! -e pgraft.recovered ]; do\n"
+	"  [ -e \"$PGRAFT_MEMBER_DIR/promoted\" ] && [ $((waits -= 1)) -gt 0 ] && sleep 0.1 && continue\n"
 	"  echo \"pgraft: $1 is not archived: the cluster has not registered this server as its primary\" >&2; exit 1\n"
 	"done\n"
 	"archive; status=$?\n"
-	"if [ $status != 0 ] && [ $status -le 125 ] && grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/" INHERITED "\"; then\n"
+	"if [ $status != 0 ] && [ $status -le 125 ] && grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/inherited\"; then\n"
 	"  if [ -n \"$3\" ]; then\n"
 	"    rm -f $3; restore && [ -f $3 ] && [ $(wc -c <$3) = $(wc -c <$2) ] && status=0; rm -f $3\n"
-	"  elif [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_REFUSES_FILE "\" ]; then status=0; fi\n"
+	"  elif [ -e \"$PGRAFT_MEMBER_DIR/archive_refuses\" ]; then status=0; fi\n"
 	"elif [ $status = 0 ] && [ -z \"$3\" ] && [ $1 != ${1%.history} ] && [ ! -e standby.signal ] &&\n"
-	"  [ -e \"$PGRAFT_MEMBER_DIR/" PGRAFT_RECORD_FILE "\" ] && ! grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/" INHERITED "\"; then\n"
-	"  archive 2>/dev/null || touch \"$PGRAFT_MEMBER_DIR/" PGRAFT_REFUSES_FILE "\"\n"
+	"  [ -e \"$PGRAFT_MEMBER_DIR/database\" ] && ! grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/inherited\"; then\n"
+	"  archive 2>/dev/null || touch \"$PGRAFT_MEMBER_DIR/archive_refuses\"\n"
 	"fi\n"
 	"exit $status";
 
@@ -85,6 +79,9 @@ static bool has_leftovers = false;
 /* Shared by all children: the checkpointer knows whether it must keep files. */
 static volatile bool *is_checkpointer_told = NULL;
 
+/* How many files waited for the archiver when they were last counted. */
+static int32 waiting = 0;
+
 static bool
 is_archiving(void)
 {
@@ -92,7 +89,7 @@ is_archiving(void)
 }
 
 static void
-write_list(const char *name, const char *before, List *files)
+write_list(PgraftMarker list, const char *before, List *files)
 {
 	StringInfoData text;
 	ListCell   *cell;
@@ -101,8 +98,7 @@ write_list(const char *name, const char *before, List *files)
 	appendStringInfoString(&text, before);
 	foreach(cell, files)
 		appendStringInfo(&text, "%s\n", (char *) lfirst(cell));
-	if (!pgraft_write_small_file(pgraft_in_data_dir(name), text.data))
-		ereport(LOG, (errmsg("pgraft: could not write file \"%s\": %m", pgraft_in_data_dir(name))));
+	(void) pgraft_write_marker(list, text.data);
 }
 
 /* The archiver renames the status file, so its one byte tells an archived file from a received one. */
@@ -142,7 +138,7 @@ mark_ready(const char *name)
 	StatusFilePath(done, name, ".done");
 	StatusFilePath(ready, name, ".ready");
 	(void) unlink(done);
-	if (!pgraft_has_file(ready))
+	if (!pgraft_exists(ready))
 		XLogArchiveNotify(name);
 	set_offered(name, true);
 }
@@ -176,16 +172,16 @@ pgraft_share_leftovers(void)
 {
 	List	   *ready = is_archiving() ? pgraft_list_ready_wal() : NIL;
 
-	(void) unlink(pgraft_in_data_dir(PGRAFT_REFUSES_FILE));
+	(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_REFUSES);
 	if (ready != NIL)
-		write_list(INHERITED, "", ready);
+		write_list(PGRAFT_MARKER_INHERITED, "", ready);
 }
 
 static void
 note_dropped(List *names)
 {
 	if (names != NIL)
-		write_list(PGRAFT_DROPPED_FILE, pgraft_read_small_file(pgraft_in_data_dir(PGRAFT_DROPPED_FILE)), names);
+		write_list(PGRAFT_MARKER_DROPPED, pgraft_read_marker(PGRAFT_MARKER_DROPPED), names);
 }
 
 /*
@@ -194,6 +190,7 @@ note_dropped(List *names)
 void
 pgraft_set_unarchived_aside(void)
 {
+	char	   *kept = pgraft_marker_path(PGRAFT_MARKER_UNARCHIVED);
 	ListCell   *cell;
 	List	   *dropped = NIL;
 
@@ -203,8 +200,8 @@ pgraft_set_unarchived_aside(void)
 
 		if (pgraft_is_of_unregistered_timeline(name) || !pgraft_is_of_ended_timeline(name))
 			continue;
-		(void) mkdir(KEPT, pg_dir_create_mode);
-		if (link(psprintf(XLOGDIR "/%s", name), psprintf(KEPT "/%s", name)) != 0 &&
+		(void) mkdir(kept, pg_dir_create_mode);
+		if (link(psprintf(XLOGDIR "/%s", name), psprintf("%s/%s", kept, name)) != 0 &&
 			errno != EEXIST && errno != ENOENT)
 			dropped = lappend(dropped, name);
 	}
@@ -223,18 +220,19 @@ is_cut_short(const char *path, const char *name)
 static void
 take_back_unarchived(void)
 {
-	DIR		   *dir = AllocateDir(KEPT);
+	char	   *directory = pgraft_marker_path(PGRAFT_MARKER_UNARCHIVED);
+	DIR		   *dir = AllocateDir(directory);
 	struct dirent *entry;
 	List	   *dropped = NIL;
 
-	while (dir != NULL && (entry = ReadDirExtended(dir, KEPT, LOG)) != NULL)
+	while (dir != NULL && (entry = ReadDirExtended(dir, directory, LOG)) != NULL)
 	{
-		char	   *kept = psprintf(KEPT "/%s", entry->d_name);
+		char	   *kept = psprintf("%s/%s", directory, entry->d_name);
 		char	   *path = psprintf(XLOGDIR "/%s", entry->d_name);
 
 		if (entry->d_name[0] == '.')
 			continue;
-		if (is_cut_short(kept, entry->d_name) && !pgraft_has_file(path))
+		if (is_cut_short(kept, entry->d_name) && !pgraft_exists(path))
 			dropped = lappend(dropped, pstrdup(entry->d_name));
 		else if (link(kept, path) == 0 || errno == EEXIST)
 			mark_ready(entry->d_name);
@@ -244,7 +242,7 @@ take_back_unarchived(void)
 	}
 	note_dropped(dropped);
 	FreeDir(dir);
-	(void) rmdir(KEPT);
+	(void) rmdir(directory);
 }
 
 static bool
@@ -261,18 +259,18 @@ is_of_foreign_timeline(const char *name)
  * Leftovers that have waited for the member's files.  The old ones, which are gone, told
  * whether this server was promoted by hand.  The list lets the script archive.
  */
-static void
-adopt_leftovers(void)
+void
+pgraft_adopt_leftovers(void)
 {
 	ListCell   *cell;
 
-	if (pgraft_has_file(pgraft_in_data_dir(INHERITED)) || !pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
+	if (!has_leftovers || pgraft_has_marker(PGRAFT_MARKER_INHERITED) || !pgraft_has_marker(PGRAFT_MARKER_RECORD))
 		return;
 	foreach(cell, pgraft_list_ready_wal())
 		if (is_of_foreign_timeline(lfirst(cell)))
 			dismiss(lfirst(cell));
 	take_back_unarchived();
-	write_list(INHERITED, "", pgraft_list_ready_wal());
+	write_list(PGRAFT_MARKER_INHERITED, "", pgraft_list_ready_wal());
 	PgArchWakeup();
 }
 
@@ -283,25 +281,25 @@ adopt_leftovers(void)
 void
 pgraft_prepare_archiver(void)
 {
-	const char *own = pgraft_read_small_file(pgraft_in_data_dir(INHERITED));
-	bool		is_copy = pgraft_has_file("backup_label") || pgraft_pack_role(pgraft_role) == 0;
+	const char *own = pgraft_read_marker(PGRAFT_MARKER_INHERITED);
+	bool		is_copy = pgraft_exists("backup_label") || pgraft_pack_role(pgraft_role) == 0;
 	ListCell   *cell;
 
 	has_leftovers = false;
 	XLogArchiveMode = pgraft_archive_mode();
-	if (!is_archiving() || !pgraft_has_role() || !pgraft_has_file("standby.signal") || pgraft_is_recovered())
+	if (!is_archiving() || !pgraft_has_role() || !pgraft_exists("standby.signal") || pgraft_is_recovered())
 		return;
 	foreach(cell, pgraft_list_ready_wal())
 		if ((is_copy && strstr(own, lfirst(cell)) == NULL) || pgraft_is_of_unregistered_timeline(lfirst(cell)))
 			dismiss(lfirst(cell));
 
 	/* A data_dir that the core has not set up must stay empty. */
-	if (pgraft_has_file(pgraft_in_data_dir(PGRAFT_RECORD_FILE)))
+	if (pgraft_has_marker(PGRAFT_MARKER_RECORD))
 	{
 		take_back_unarchived();
 		pgraft_share_leftovers();
 	}
-	if (pgraft_list_ready_wal() == NIL && !pgraft_has_file(KEPT))
+	if (pgraft_list_ready_wal() == NIL && !pgraft_has_marker(PGRAFT_MARKER_UNARCHIVED))
 		return;
 	if (is_checkpointer_told == NULL)
 	{
@@ -360,25 +358,25 @@ offer(List *names)
 }
 
 /*
- * At each look at a primary; it does its work once after a promotion.  Earlier history files
+ * In each pass of upkeep on a primary; it does its work once after a promotion.  Earlier history files
  * would be archived before its own, by which the script learns what a failure means.
  */
 void
-pgraft_inherit_wal(TimeLineID own)
+pgraft_inherit_wal(void)
 {
 	static TimeLineID offered_on = 0;
-	char	   *promoted = pgraft_in_data_dir(PGRAFT_PROMOTED_FILE);
+	TimeLineID	own = pgraft_timeline();
 
-	if (!pgraft_has_file(promoted))
+	if (!pgraft_has_marker(PGRAFT_MARKER_PROMOTED))
 		return;
 	if (is_archiving() && offered_on != own)
 	{
 		List	   *history = readTimeLineHistory(own);
 		List	   *segments = list_earlier_segments(history, own);
-		char	   *before = pgraft_read_small_file(pgraft_in_data_dir(INHERITED));
+		char	   *before = pgraft_read_marker(PGRAFT_MARKER_INHERITED);
 
 		/* Its own leftovers may be among what waits. */
-		write_list(INHERITED, has_leftovers ? before : "",
+		write_list(PGRAFT_MARKER_INHERITED, has_leftovers ? before : "",
 				   list_concat(list_earlier_histories(history, own), segments));
 		offer(segments);
 		offered_on = own;
@@ -387,44 +385,48 @@ pgraft_inherit_wal(TimeLineID own)
 		return;
 	if (is_archiving())
 		offer(list_earlier_histories(readTimeLineHistory(own), own));
-	(void) unlink(promoted);
+	(void) pgraft_remove_marker(PGRAFT_MARKER_PROMOTED);
 }
 
 /*
- * How many files wait for an archiver that runs and may archive.  "role" is the one in force.
+ * In each pass of upkeep: counts the files that wait for an archiver that runs and may archive,
+ * and wakes it.
  */
-int32
-pgraft_count_unarchived(bool is_primary, uint64 role)
+void
+pgraft_tend_archiver(void)
 {
-	static int32 count = 0;
 	static uint64 last_role = 0;
 	static int64 counted_ms = 0;
 	static int64 woken_ms = 0;
 	static int64 changed_ms = 0;
+	bool		is_primary = !RecoveryInProgress();
+	uint64		role = pgraft_pack_role(pgraft_role);
 	int64		now_ms = pgraft_boot_ms();
-	int32		before = count;
+	int32		before = waiting;
 
-	if (!XLogArchivingActive() || !(is_primary || has_leftovers || XLogArchivingAlways()))
-		return 0;
-	if (has_leftovers)
-		adopt_leftovers();
-	if (now_ms - counted_ms < COUNT_MS)
-		return count;
+	if (!XLogArchivingActive() || !(is_primary || has_leftovers || XLogArchivingAlways()) ||
+		now_ms - counted_ms < COUNT_MS)
+		return;
 	counted_ms = now_ms;
-	count = list_length(pgraft_list_ready_wal());
-	if (count > 0 && is_primary && pgraft_is_unregistered())
-		count = 0;
-	if (role != last_role || (count < before && pgraft_upstream_of(role) != pgraft_node_id))
+	waiting = list_length(pgraft_list_ready_wal());
+	if (waiting > 0 && is_primary && pgraft_has_marker(PGRAFT_MARKER_UNREGISTERED))
+		waiting = 0;
+	if (role != last_role || (waiting < before && pgraft_upstream_of(role) != pgraft_node_id))
 		changed_ms = now_ms;
 	last_role = role;
-	if (count > 0 && now_ms - changed_ms < WAKE_FOR_MS && now_ms - woken_ms >= WAKE_MS)
+	if (waiting > 0 && now_ms - changed_ms < WAKE_FOR_MS && now_ms - woken_ms >= WAKE_MS)
 	{
 		woken_ms = now_ms;
 		PgArchWakeup();
 	}
 
 	/* The checkpointer would mark every file without a status as ready. */
-	if (has_leftovers && !is_primary && before > 0 && count == 0)
+	if (has_leftovers && !is_primary && before > 0 && waiting == 0)
 		(void) kill(PostmasterPid, SIGHUP);
-	return count;
+}
+
+int32
+pgraft_count_unarchived(void)
+{
+	return waiting;
 }

@@ -9,28 +9,11 @@
 
 #include "shared/shared.h"
 
-/* In data_dir: the member's record; and from the order to promote until WAL is inherited. */
-#define PGRAFT_RECORD_FILE "database"
-#define PGRAFT_PROMOTED_FILE "promoted"
-
-/* There too: on a standby, and from its promotion until its first permit with the timeline. */
-#define PGRAFT_UNREGISTERED_FILE "unregistered"
-
 /* In place of a history file.  TimelineFiles.cs writes the same. */
 #define PGRAFT_STAND_IN "# pgraft: this timeline is not a part of the cluster's history\n"
 
-/* In the data directory; see recovered.c. */
-#define PGRAFT_RECOVERED_FILE "pgraft.recovered"
-
-/* There too: a file that was restored only to be looked at. */
+/* In the data directory: a file that was restored only to be looked at. */
 #define PGRAFT_FETCHED "pg_wal/pgraft.fetched"
-
-/* ---- files.c ---- */
-
-extern bool pgraft_has_file(const char *path);
-extern bool pgraft_write_small_file(const char *path, const char *text);
-extern char *pgraft_read_small_file(const char *path);
-extern int	pgraft_open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags);
 
 /* ---- commands.c ---- */
 
@@ -42,8 +25,6 @@ extern ArchiveMode pgraft_archive_mode(void);
 
 extern const char *const pgraft_restore_script;
 extern void pgraft_prepare_restore(void);
-extern void pgraft_close_archive(void);
-extern void pgraft_open_archive(void);
 extern bool pgraft_is_of_ended_timeline(const char *name);
 extern bool pgraft_is_foreign_timeline(TimeLineID timeline, XLogRecPtr start);
 
@@ -54,16 +35,16 @@ extern void pgraft_prepare_archiver(void);
 extern void pgraft_keep_leftovers(void);
 extern void pgraft_share_leftovers(void);
 extern void pgraft_set_unarchived_aside(void);
-extern void pgraft_inherit_wal(TimeLineID own);
-extern int32 pgraft_count_unarchived(bool is_primary, uint64 role);
+extern void pgraft_adopt_leftovers(void);
+extern void pgraft_inherit_wal(void);
+extern void pgraft_tend_archiver(void);
+extern int32 pgraft_count_unarchived(void);
 
 /* ---- new_timeline.c: under which names ---- */
 
 extern bool pgraft_has_history(TimeLineID timeline);
 extern void pgraft_remove_last_stand_ins(TimeLineID reached);
-extern bool pgraft_is_unregistered(void);
 extern bool pgraft_is_of_unregistered_timeline(const char *name);
-extern void pgraft_hold_next_timeline(void);
 extern void pgraft_release_timeline(TimeLineID own, bool has_permit);
 
 /* ---- archive_ahead.c ---- */
@@ -81,10 +62,6 @@ extern void pgraft_note_recovery_end(void);
 
 extern bool pgraft_is_past_fork(XLogRecPtr replayed, TimeLineID replayed_on, TimeLineID later);
 extern void pgraft_check_streams(void);
-
-/* ---- end_of_wal.c ---- */
-
-extern XLogRecPtr pgraft_find_end_of_wal(XLogRecPtr start, TimeLineID timeline);
 
 /* ---- torn_record.c ---- */
 

@@ -21,16 +21,11 @@
  */
 #include "worker/worker.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file_perm.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
-
-/* pg_rewind names it in its error. */
-#define GUARD "pgraft_refuses_pg_rewind"
 
 #define NODE_ID_BITS 16
 
@@ -47,12 +42,7 @@ remove_entry(const char *path)
 static int
 make_entry(const char *path, bool is_directory)
 {
-	int			fd;
-
-	if (is_directory)
-		return MakePGDirectory(path);
-	fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, pg_file_create_mode);
-	return fd < 0 ? -1 : close(fd);
+	return is_directory ? MakePGDirectory(path) : pgraft_create_empty(path) ? 0 : -1;
 }
 
 /* What is there may be of the server that this one is a copy of. */
@@ -79,14 +69,14 @@ is_in_reach(void)
 
 /* Has the entries of node_id's bits, or none. */
 static int
-handle_bits(bool is_placed)
+handle_bits(const char *guard, bool is_placed)
 {
 	char		path[MAXPGPATH];
 	int			failed = 0;
 
 	for (int bit = 0; bit < NODE_ID_BITS && failed == 0; bit++)
 	{
-		snprintf(path, sizeof(path), "%s/%d", GUARD, bit);
+		snprintf(path, sizeof(path), "%s/%d", guard, bit);
 		failed = is_placed ? place_entry(path, (pgraft_node_id >> bit & 1) != 0) :
 			remove_entry(path);
 	}
@@ -100,15 +90,16 @@ handle_bits(bool is_placed)
 void
 pgraft_guard_from_rewind(void)
 {
+	char	   *guard = pgraft_marker_path(PGRAFT_MARKER_REWIND_GUARD);
 	int			failed;
 
 	if (is_in_reach())
-		failed = place_entry(GUARD, true) != 0 ? -1 : handle_bits(true);
+		failed = place_entry(guard, true) != 0 ? -1 : handle_bits(guard, true);
 	else
-		failed = handle_bits(false) != 0 ? -1 : place_entry(GUARD, false);
+		failed = handle_bits(guard, false) != 0 ? -1 : place_entry(guard, false);
 	if (failed != 0)
 		ereport(WARNING,
 				(errmsg("pgraft: [5] could not protect this member from pg_rewind: %m"),
 				 errdetail("\"%s\" could not be prepared. pg_rewind would destroy the contents of \"pgraft.data_dir\", here or on another member.",
-						   GUARD)));
+						   guard)));
 }

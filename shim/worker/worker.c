@@ -400,7 +400,7 @@ carry_out_orders(void)
 		pgraft_start_checker(order.code == PGRAFT_ORDER_CHECK_UPSTREAMS);
 		pgraft_execute_order(&order, &seen);
 		is_last = order.code == PGRAFT_ORDER_JOIN && !is_leaving && has_role(&order) &&
-			pgraft_may_rejoin(&order, &seen) && pgraft_prepare_standby(&order, &seen);
+			pgraft_prepare_join(&order, &seen);
 		is_leaving = is_leaving || is_last;
 		seen.is_ending = ShutdownRequestPending || is_leaving;
 		seen.is_shutting_down = ShutdownRequestPending && pgraft_is_shutting_down();

@@ -8,13 +8,23 @@
  *
  * On failure: WAL that cannot be read has ended, as it has for recovery.
  */
-#include "wal/wal.h"
+#include "shared/shared.h"
 
 #include <fcntl.h>
 #include <unistd.h>
 
 #include "access/xlog_internal.h"
 #include "access/xlogreader.h"
+
+/* The segment that has a position; -1 if it cannot be opened. */
+int
+pgraft_open_wal(XLogRecPtr lsn, TimeLineID timeline, int flags)
+{
+	char		path[MAXPGPATH];
+
+	XLogFilePath(path, timeline, lsn / wal_segment_size, wal_segment_size);
+	return open(path, flags | O_CLOEXEC);
+}
 
 static int
 read_page(XLogReaderState *reader, XLogRecPtr page, int wanted, XLogRecPtr record, char *buffer)
