@@ -14,6 +14,7 @@
 #include "worker/worker.h"
 
 #include "consumers/consumers.h"
+#include "slots/slots.h"
 
 PG_MODULE_MAGIC;
 
@@ -61,7 +62,7 @@ startup_shmem(void)
 	{
 		pgraft_gate_init(&pgraft_shared()->gate);
 		pgraft_role_init(&pgraft_shared()->gate);
-		pgraft_note_start_in_slots();
+		pgraft_note_start_in_slots(pgraft_awaits_promotion());
 	}
 }
 
@@ -76,6 +77,44 @@ install_shmem_hooks(void)
 #endif
 	previous_startup_hook = shmem_startup_hook;
 	shmem_startup_hook = startup_shmem;
+}
+
+/*
+ * Brings data and settings into the state that the server is to start with.  The second and the
+ * third step may replace the postmaster, which then comes here again.
+ */
+static void
+prepare_data(void)
+{
+	/* First, because the later steps leave data alone that somebody has recovered on purpose. */
+	pgraft_note_recovery();
+
+	/* The data may be half replaced, and nothing may read it before this.  It may add standby.signal. */
+	pgraft_rejoin_at_start();
+
+	/* The trial start needs whole data. */
+	pgraft_take_pending_settings();
+
+	/* Last, because it compares the final settings with the final control file. */
+	pgraft_fit_limits();
+}
+
+static void
+install_hooks(void)
+{
+	/* After install_shmem_hooks(), so that it looks at pg_wal when startup_shmem() has run. */
+	pgraft_crash_restart_install();
+
+	/* After prepare_data(), which runs restore_command as the administrator has written it. */
+	pgraft_wrap_commands();
+
+	/* The hook that is installed later calls the earlier one at each login. */
+	pgraft_gate_install();
+	pgraft_consumers_install();
+
+	/* The first loads the WAL receiver's library, whose table of functions both replace. */
+	pgraft_check_streams();
+	pgraft_receiver_install();
 }
 
 void
@@ -96,16 +135,8 @@ _PG_init(void)
 		/* A single-user server is for repairs, and pgraft's own use when it rewinds. */
 		if (IsPostmasterEnvironment && !pgraft_is_trial_start())
 		{
-			pgraft_note_recovery();
-			pgraft_rejoin_at_start();
-			pgraft_crash_restart_install();
-			pgraft_take_pending_settings();
-			pgraft_fit_limits();
-			pgraft_wrap_commands();
-			pgraft_gate_install();
-			pgraft_consumers_install();
-			pgraft_check_streams();
-			pgraft_receiver_install();
+			prepare_data();
+			install_hooks();
 		}
 		pgraft_core_hold();
 		pgraft_register_worker();

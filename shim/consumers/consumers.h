@@ -1,6 +1,6 @@
 /*
  * consumers.h
- *	  No server decodes WAL that a failover could lose, or lacks WAL that a consumer needs.
+ *	  No server decodes WAL that a failover could lose.
  *
  * Threading and failure: see the header of each file.
  */

@@ -141,7 +141,7 @@ static void
 enter_commit(bool has_wal)
 {
 	needs_standbys = has_wal && SyncRepRequested();
-	if (needs_standbys && PGRAFT_PERMIT_END(permit_before) != PGRAFT_PERMIT_NOT_NEEDED)
+	if (needs_standbys && pgraft_is_managed_by(permit_before))
 		pgraft_shield_commit();
 	if (client_messages == 0)
 		client_messages = client_min_messages;
@@ -242,7 +242,7 @@ withhold_answer(const char *reason)
 static void
 end_commit(XLogRecPtr upto)
 {
-	bool		is_needed = PGRAFT_PERMIT_END(pgraft_read_permit()) != PGRAFT_PERMIT_NOT_NEEDED;
+	bool		is_needed = pgraft_is_managed_by(pgraft_read_permit());
 	uint64		permit;
 	const char *reason = NULL;
 	bool		is_late;
@@ -263,7 +263,7 @@ end_commit(XLogRecPtr upto)
 			reason = "The permit to commit ended while the transaction was committing.";
 	} while (is_late && reason == NULL);
 	if (reason == NULL && PGRAFT_PERMIT_EPOCH(permit) != PGRAFT_PERMIT_EPOCH(permit_before) &&
-		PGRAFT_PERMIT_END(permit_before) != PGRAFT_PERMIT_NOT_NEEDED)
+		pgraft_is_managed_by(permit_before))
 		reason = "Another primary was appointed while the transaction was committing.";
 
 	if (unlikely(reason != NULL))
@@ -398,7 +398,7 @@ pgraft_gate_close(void)
 	uint64	   *permit = &pgraft_gate->permit;
 	uint64		before = pgraft_read_permit();
 
-	if (PGRAFT_PERMIT_END(before) != PGRAFT_PERMIT_NOT_NEEDED)
+	if (pgraft_is_managed_by(before))
 		__atomic_store_n(permit, before & ~PGRAFT_PERMIT_NOT_NEEDED, __ATOMIC_SEQ_CST);
 	pgraft_gate_tell();
 }

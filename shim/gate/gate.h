@@ -92,12 +92,4 @@ extern XLogRecPtr pgraft_confirmed_lsn(void);
 extern void pgraft_list_standbys(PgraftDatabase *seen);
 extern bool pgraft_set_quorum(int needed, const int32 *node_ids, int count);
 
-/* ---- slots.c ---- */
-
-#define PGRAFT_SLOT_NAME "pgraft_%u"
-
-extern void pgraft_make_slot(int32 node_id, bool may_evict);
-extern void pgraft_drop_slots(const PgraftOrder *order);
-extern void pgraft_tend_member_slots(XLogRecPtr oldest);
-
 #endif							/* PGRAFT_GATE_H */

@@ -9,8 +9,8 @@
  *
  * A name proves nothing: every role may choose it, and every backup has it.  So the member
  * also presents its token (receiver.c), which the leader has told this server.  A
- * connection that is refused changes nothing.  Members of release 1.1 have no token, and
- * its leaders pass none on: such a member is taken by its name, unless it is connected.
+ * connection that is refused changes nothing.  A server that was detached knows no tokens: it
+ * takes a former member by its name, unless that is connected.
  *
  * The synchronous standbys are a set of places in a table, so that a backend reads
  * them, and how many are needed, as one word.
@@ -151,12 +151,11 @@ is_connected(PgraftStandby *standby)
 	return sender != NULL;
 }
 
-/* With the lock.  Only a member that has a token can be told from another connection. */
+/* With the lock. */
 static bool
 is_genuine(const PgraftStandbys *standbys, const PgraftStandby *standby, uint64 presented)
 {
-	return !standbys->has_tokens ||
-		(standby->is_member && (standby->token == 0 || standby->token == presented));
+	return !standbys->has_tokens || (standby->is_member && presented != 0 && standby->token == presented);
 }
 
 /* Makes this process the sender of a member; false if the client is not that member. */
@@ -170,7 +169,7 @@ claim_place(int32 node_id, uint64 presented, bool *is_proven)
 	bool		is_claimed;
 
 	SpinLockAcquire(&standbys->lock);
-	*is_proven = standbys->has_tokens && standby->token != 0;
+	*is_proven = standbys->has_tokens;
 	is_claimed = standby->node_id == node_id && is_genuine(standbys, standby, presented) &&
 		(*is_proven || !is_taken);
 	if (is_claimed)
@@ -209,7 +208,7 @@ pgraft_admit_standby(const char *application_name, const char *options)
 {
 	uint64		permit = __atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST);
 	const char *token = options == NULL ? NULL : strstr(options, PGRAFT_TOKEN_OPTION);
-	bool		is_managed = PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED;
+	bool		is_managed = pgraft_is_managed_by(permit);
 	unsigned int node_id;
 	unsigned long long epoch;
 	bool		is_proven;

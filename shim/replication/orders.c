@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "common/file_perm.h"
-#include "gate/slots.h"
 #include "postmaster/postmaster.h"
 #include "replication/syncrep.h"
+#include "slots/slots.h"
 #include "utils/memutils.h"
 
 /* As PostgreSQL names it; a file that only the postmaster looks for. */

@@ -30,10 +30,6 @@ extern uint64 pgraft_own_token(void);
 extern void pgraft_order_role(uint64 role);
 extern void pgraft_enforce_role(void);
 
-/* ---- slots_start.c ---- */
-
-extern void pgraft_note_start_in_slots(void);
-
 /* ---- sessions.c ---- */
 
 extern int	pgraft_signal_sessions(int signal);

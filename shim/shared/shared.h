@@ -55,7 +55,7 @@ typedef struct PgraftStandbys
 	pg_atomic_uint64 quorum;	/* a bit for each place that counts; above them how
 								 * many are needed */
 	slock_t		lock;			/* for all below; backends read pids without it */
-	bool		has_tokens;		/* not while every leader was of release 1.1 */
+	bool		has_tokens;		/* not before a leader has named them, or after a detach */
 	PgraftStandby places[PGRAFT_MAX_STANDBYS];
 	ConditionVariable confirmed;	/* one has more WAL; see consumers/hold.c */
 	pg_atomic_uint32 is_awaited;	/* somebody sleeps on that */
@@ -151,12 +151,17 @@ extern bool pgraft_worker_is_starting(void);
 extern void pgraft_worker_failed(const char *error);
 extern void pgraft_worker_end(int code, Datum arg);
 
-/* Whether this server is a part of a managed database, and so commits only with a permit. */
+/* Whether a server with this permit is a part of a managed database, and so needs it to commit. */
+static inline bool
+pgraft_is_managed_by(uint64 permit)
+{
+	return PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED;
+}
+
 static inline bool
 pgraft_is_managed(void)
 {
-	return PGRAFT_PERMIT_END(__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST)) !=
-		PGRAFT_PERMIT_NOT_NEEDED;
+	return pgraft_is_managed_by(__atomic_load_n(&pgraft_shared()->gate.permit, __ATOMIC_SEQ_CST));
 }
 
 /* ---- answers.c: the three questions, and times ---- */

@@ -106,6 +106,6 @@ pgraft_missing_slots_finding(int32 node_id, const char *names)
 		.subject = SUBJECT,
 		.severity = "warning",
 		.text = psprintf("a failover to node %d would lose the slots %s", node_id, names),
-		.advice = psprintf("The server log of node %d says why it cannot keep them. Release 1.1 keeps none.", node_id)
+		.advice = psprintf("The server log of node %d says why it cannot keep them.", node_id)
 	};
 }

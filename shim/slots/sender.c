@@ -152,7 +152,7 @@ flush_if_writable(void)
 }
 
 /*
- * Called in the WAL sender of a member.  One of release 1.1 takes no slots.
+ * Called in the WAL sender of a member.  A read replica takes no slots.
  */
 void
 pgraft_serve_member(bool takes_slots)

@@ -1,6 +1,6 @@
 /*
  * slots.h
- *	  Keeps the primary's replication slots on every server.
+ *	  Keeps the primary's replication slots on every server, and a slot for each member.
  *
  * The primary sends its slots to each member between the WAL, and always before WAL that
  * was written after they changed.  So a standby has a slot as soon as it has any later
@@ -119,8 +119,25 @@ extern char *pgraft_find_missing_segment(XLogRecPtr from);
 extern PgraftOlderFiles pgraft_check_older_files(XLogRecPtr from, bool needs_mappings);
 extern void pgraft_want_older_files(XLogRecPtr from);
 
-/* ---- sender.c, copies.c, primary.c, findings.c ---- */
+/* ---- fetcher.c ---- */
 
+/* Runs a query on the primary; returns why that has failed, or NULL. */
+typedef const char *(*PgraftAskPrimary) (const char *query, char **value);
+
+PGRAFT_NORETURN extern void pgraft_fetch_older_files(PgraftAskPrimary link);
+
+/* ---- members.c: the slots of the members that follow this server ---- */
+
+#define PGRAFT_SLOT_NAME "pgraft_%u"
+
+extern void pgraft_make_slot(int32 node_id, bool may_evict);
+extern void pgraft_make_slots(const PgraftOrder *order, XLogRecPtr oldest);
+extern void pgraft_drop_slots(const PgraftOrder *order);
+extern void pgraft_tend_member_slots(XLogRecPtr oldest);
+
+/* ---- start.c, sender.c, copies.c, primary.c, findings.c ---- */
+
+extern void pgraft_note_start_in_slots(bool awaits_promotion);
 extern void pgraft_serve_member(bool takes_slots);
 extern bool pgraft_receive_slots(const char *message, int size, bool has_asked);
 extern void pgraft_tend_slots(void);

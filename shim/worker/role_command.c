@@ -136,7 +136,7 @@ pgraft_tell_role(void)
 	uint64		permit = pgraft_read_permit();
 	RecoveryState state;
 
-	if (!pgraft_manage_replication || PGRAFT_PERMIT_END(permit) == PGRAFT_PERMIT_NOT_NEEDED ||
+	if (!pgraft_manage_replication || !pgraft_is_managed_by(permit) ||
 		(!has_begun && pgraft_role_change_command[0] == '\0'))
 		return;
 	if (!has_begun)

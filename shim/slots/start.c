@@ -1,20 +1,19 @@
 /*
- * slots_start.c
+ * start.c
  *	  Prepares the copies of slots for a standby's start.
  *
  * Their marks say how much WAL it has.  More may come from the archive, which a copy may not
- * fit (slots/unstreamed.c), and after a crash the WAL receiver has not said where its stream
+ * fit (unstreamed.c), and after a crash the WAL receiver has not said where its stream
  * ended.
  *
  * Threading: the postmaster, while it has no children.
  *
  * On failure: WAL that cannot be read has ended; a mark that cannot be written stops the start.
  */
-#include "replication/replication.h"
+#include "slots/slots.h"
 
 #include "access/timeline.h"
 #include "common/controldata_utils.h"
-#include "slots/slots.h"
 
 /* On the newest timeline of which pg_wal has a record. */
 static XLogRecPtr
@@ -49,13 +48,13 @@ find_end(TimeLineID *timeline)
  * With new shared memory.
  */
 void
-pgraft_note_start_in_slots(void)
+pgraft_note_start_in_slots(bool awaits_promotion)
 {
 	if (!IsPostmasterEnvironment || !pgraft_exists("standby.signal"))
 		return;
 
 	/* PostgreSQL would not start with them.  The WAL receiver makes them again. */
-	if (PGRAFT_REPLAY_CHECKS_SLOTS && wal_level >= WAL_LEVEL_LOGICAL && pgraft_awaits_promotion())
+	if (PGRAFT_REPLAY_CHECKS_SLOTS && wal_level >= WAL_LEVEL_LOGICAL && awaits_promotion)
 		pgraft_discard_logical_copies();
 	pgraft_mark_end_of_stream(find_end);
 }

@@ -1,7 +1,7 @@
 /*
  * fetcher.c
  *	  The background worker that fetches the older WAL and mappings which a standby needs
- *	  for the primary's slots (slots/older_files.c).
+ *	  for the primary's slots (older_files.c).
  *
  * It reads them with the functions that pg_rewind needs too, the newest segment first, so
  * that there is never a gap.  A slot of its own keeps restartpoints from removing them, until
@@ -11,7 +11,7 @@
  *
  * On failure: it logs why and ends, and the next one continues with what is missing.
  */
-#include "consumers/consumers.h"
+#include "slots/slots.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -20,8 +20,6 @@
 #include "access/xlogarchive.h"
 #include "postmaster/interrupt.h"
 #include "replication/walreceiver.h"
-#include "slots/slots.h"
-#include "sql/sql.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
@@ -45,10 +43,8 @@
 #define OLDEST_DECODED \
 	"SELECT min(restart_lsn) - '0/0' FROM pg_replication_slots WHERE slot_type = 'logical'"
 
-PGDLLEXPORT void pgraft_fetcher_main(Datum arg);
-
 static PgraftCopies *copies;
-static char *conninfo;
+static PgraftAskPrimary ask_primary;
 
 /* After each step.  A request to end is no failure. */
 static void
@@ -69,7 +65,7 @@ ask(const char *query)
 {
 	char	   *value;
 
-	require(pgraft_ask_upstream(conninfo, "", query, &value));
+	require(ask_primary(query, &value));
 	require(value == NULL ? "the primary has answered with no row" : NULL);
 	return value;
 }
@@ -187,9 +183,8 @@ linger(void)
 }
 
 void
-pgraft_fetcher_main(Datum arg)
+pgraft_fetch_older_files(PgraftAskPrimary link)
 {
-	PgraftPosition primary;
 	XLogRecPtr	from;
 	const char *lacking;
 
@@ -198,10 +193,9 @@ pgraft_fetcher_main(Datum arg)
 	copies = &pgraft_shared()->gate.copies;
 	if (XLogRecPtrIsInvalid(from = pg_atomic_read_u64(&copies->wanted_lsn)))
 		proc_exit(0);
-	conninfo = psprintf("%s %s application_name='" PGRAFT_FETCHER_NAME "'", pgraft_replication_conninfo, PrimaryConnInfo);
+	ask_primary = link;
 	MemoryContextSwitchTo(AllocSetContextCreate(TopMemoryContext, PGRAFT_FETCHER_NAME, ALLOCSET_DEFAULT_SIZES));
 	keep_files(from);
-	require(pgraft_parse_position(ask(PGRAFT_QUESTION), &primary));
 	fetch_mappings(from);
 	tell_receiver();
 	lacking = fetch_segments(from);

@@ -1,5 +1,5 @@
 /*
- * slots.c
+ * members.c
  *	  Replication slots of the members that follow this server.
  *
  * A slot keeps the WAL that a standby still needs, also while it is away.  A
@@ -17,16 +17,22 @@
  * error; one that cannot be dropped, because its member is still connected, is tried
  * again now and then.
  */
-#include "gate/slots.h"
+#include "slots/slots.h"
 
 #include "replication/slot.h"
 #include "storage/lwlock.h"
-#include "utils/memutils.h"
 
 #define EVICTION_LIMIT_MS 1000
 
 /* Without max_slot_wal_keep_size, a replica's slot keeps so many times max_wal_size. */
 #define REPLICA_WAL_SIZES 4
+
+typedef struct Missing
+{
+	const PgraftOrder *order;
+	XLogRecPtr	oldest;
+	bool		of_replicas;
+} Missing;
 
 /* The last order, whose members keep their slots, and whether another slot was in use. */
 static PgraftOrder last_order;
@@ -98,30 +104,25 @@ pgraft_make_slot(int32 node_id, bool may_evict)
 
 /* How far each has come is not known, so they keep all WAL that there is. */
 static void
+create_missing(void *argument)
+{
+	const Missing *missing = argument;
+
+	for (int i = 0; i < missing->order->member_count && max_replication_slots > 0; i++)
+	{
+		int32		member = missing->order->members[i];
+		char	   *name = psprintf(PGRAFT_SLOT_NAME, (unsigned int) abs(member));
+
+		if ((member < 0) == missing->of_replicas && SearchNamedReplicationSlot(name, true) == NULL)
+			create_slot(name, missing->oldest);
+	}
+}
+
+/* The member's connection meets the same error, and reports it. */
+static void
 make_missing(const PgraftOrder *order, XLogRecPtr oldest, bool of_replicas)
 {
-	MemoryContext caller = CurrentMemoryContext;
-
-	/* An error would end the worker; the member's connection reports it. */
-	PG_TRY();
-	{
-		for (int i = 0; i < order->member_count && max_replication_slots > 0; i++)
-		{
-			char	   *name = psprintf(PGRAFT_SLOT_NAME, (unsigned int) abs(order->members[i]));
-
-			if ((order->members[i] < 0) == of_replicas && SearchNamedReplicationSlot(name, true) == NULL)
-				create_slot(name, oldest);
-		}
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(caller);
-		FlushErrorState();
-		LWLockReleaseAll();
-		if (MyReplicationSlot != NULL)
-			ReplicationSlotRelease();
-	}
-	PG_END_TRY();
+	(void) pgraft_attempt(create_missing, &(Missing) {order, oldest, of_replicas});
 }
 
 /*
@@ -183,31 +184,12 @@ find_unneeded(NameData *name)
 }
 
 static void
-drop_unneeded(void)
+drop_unneeded(void *unused)
 {
-	MemoryContext caller = CurrentMemoryContext;
 	NameData	name;
 
 	while (find_unneeded(&name))
-	{
-		volatile bool is_dropped = false;
-
-		/* An error would end the worker. */
-		PG_TRY();
-		{
-			ReplicationSlotDrop(NameStr(name), true);
-			is_dropped = true;
-		}
-		PG_CATCH();
-		{
-			MemoryContextSwitchTo(caller);
-			FlushErrorState();
-			LWLockReleaseAll();
-		}
-		PG_END_TRY();
-		if (!is_dropped)
-			return;
-	}
+		ReplicationSlotDrop(NameStr(name), true);
 }
 
 /*
@@ -217,7 +199,7 @@ void
 pgraft_drop_slots(const PgraftOrder *order)
 {
 	last_order = *order;
-	drop_unneeded();
+	(void) pgraft_attempt(drop_unneeded, NULL);
 }
 
 /*
@@ -233,5 +215,5 @@ pgraft_tend_member_slots(XLogRecPtr oldest)
 	if (looks_before_replicas > 0 && --looks_before_replicas == 0)
 		make_missing(&last_order, oldest, true);
 	if (is_any_left || has_replicas)
-		drop_unneeded();
+		(void) pgraft_attempt(drop_unneeded, NULL);
 }
