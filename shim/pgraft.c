@@ -46,6 +46,7 @@ startup_shmem(void)
 	if (previous_startup_hook)
 		previous_startup_hook();
 
+	pgraft_check_struct_sizes();
 	if (pgraft_is_trial_start())
 		proc_exit(0);
 	pgraft_note_start();

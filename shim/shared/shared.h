@@ -214,6 +214,10 @@ extern List *pgraft_parse_timelines(const char *text);
 extern ErrorData *pgraft_attempt(void (*work) (void *), void *argument);
 extern void pgraft_log_error(ErrorData *error);
 
+/* ---- struct_sizes.c ---- */
+
+extern void pgraft_check_struct_sizes(void);
+
 /* ---- spawn.c ---- */
 
 extern int	pgraft_spawn(char *const arguments[], pid_t *child);

@@ -18,6 +18,7 @@ internal static class OtherExtension
         File.Create(Path.Combine(directory, "xlocale.h")).Dispose();
         await Command.RunAsync(
             "gcc", "-shared", "-fPIC", "-I", headers.Trim(), "-idirafter", directory,
+            "-iquote", Path.Combine(TestRun.Top, "shim"),
             "-o", library, Path.Combine(TestRun.Top, "tests", "abi", $"{name}.c"));
         return library;
     }
