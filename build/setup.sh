@@ -2,19 +2,21 @@
 # Installs what the build needs with apt: the PostgreSQL server and
 # its headers, a C compiler, make and zlib.  Says what it does; when everything
 # is there it changes nothing and does not touch the network.  The .NET SDK comes
-# from apt too, or from conda-forge into artifacts/dotnet, where make and the
-# scripts find it.  Ends non-zero when something is still missing.
+# from apt too, or from conda-forge or Microsoft into artifacts/dotnet, where make
+# and the scripts find it.  Ends non-zero when something is still missing.
 #
 #   build/setup.sh [--bench]
 #
 # --bench also fetches etcd, which `make bench` compares with.  What tests need
-# besides is fetched by test-tools.sh.
+# besides is fetched by test-tools.sh.  PGRAFT_DOTNET_MIRROR names a copy of
+# Microsoft's folder of SDKs; the checksum is the same for it.
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
 
 readonly DOTNET_MAJOR=10
 readonly DOTNET_TREE=$PGRAFT_ROOT/artifacts/dotnet
+readonly DOTNET_MIRROR=${PGRAFT_DOTNET_MIRROR:-https://builds.dotnet.microsoft.com/dotnet/Sdk}
 readonly PG_OLDEST=14
 
 have_server()
@@ -121,7 +123,7 @@ apt_offers_dotnet()
 }
 
 # Downloads too stay below the tree.
-fetch_dotnet()
+fetch_dotnet_with_conda()
 {
     local conda=$1 status=0
     say "setup: fetching the .NET SDK $DOTNET_MAJOR from conda-forge into $DOTNET_TREE (170 MB; make distclean removes it)"
@@ -134,16 +136,46 @@ fetch_dotnet()
     return "$status"
 }
 
+# The SDK itself needs the certificates and OpenSSL too, to fetch packages.
+ensure_curl()
+{
+    command -v curl >/dev/null && [ -d /etc/ssl/certs ] && return
+    command -v apt-get >/dev/null || return 1
+    update_lists
+    install_packages curl ca-certificates
+}
+
+# Nothing of the archive is unpacked before its checksum is right, and a half-unpacked SDK is never found.
+fetch_dotnet_from_microsoft()
+{
+    local processor checksum name work=$DOTNET_TREE.new status=1
+    processor=$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
+    read -r checksum name < <(grep -e "-linux-$processor.tar.gz\$" "$PGRAFT_ROOT/build/dotnet-sdk.sha512") || return 1
+    ensure_curl || return 1
+    say "setup: fetching $DOTNET_MIRROR/$name into $DOTNET_TREE (make distclean removes it)"
+    rm -rf -- "$work" "$DOTNET_TREE"
+    mkdir -p "$work/tree/lib/dotnet"
+    if ! curl --fail --silent --show-error --location --retry 2 --connect-timeout 20 --speed-time 60 \
+        --output "$work/sdk.tar.gz" "$DOTNET_MIRROR/$name"; then
+        say "setup: the download has failed"
+    elif [ "$(sha512sum <"$work/sdk.tar.gz")" != "$checksum  -" ]; then
+        say "setup: the download does not have the checksum that Microsoft has published, and is deleted"
+    elif tar -xzf "$work/sdk.tar.gz" --no-same-owner -C "$work/tree/lib/dotnet"; then
+        mv -- "$work/tree" "$DOTNET_TREE" && status=0
+    fi
+    rm -rf -- "$work"
+    use_dotnet_of_tree
+    return "$status"
+}
+
 how_to_get_dotnet()
 {
     cat <<TEXT
-the .NET SDK $DOTNET_MAJOR is needed to build, and neither apt nor conda-forge gives it here. Microsoft's
-installer puts it into this tree, where make finds it (make distclean removes it):
+the .NET SDK $DOTNET_MAJOR is needed to build, and could not be fetched. Run this again, or set
+PGRAFT_DOTNET_MIRROR to a copy of Microsoft's downloads, or unpack an SDK into
+'$DOTNET_TREE/lib/dotnet', where make finds it.
 
-  curl -fsSL https://dot.net/v1/dotnet-install.sh -o dotnet-install.sh
-  bash dotnet-install.sh --channel $DOTNET_MAJOR.0 --install-dir '$DOTNET_TREE/lib/dotnet'
-
-Or install it for the whole machine: https://learn.microsoft.com/dotnet/core/install/linux
+To install it for the whole machine: https://learn.microsoft.com/dotnet/core/install/linux
 TEXT
 }
 
@@ -154,11 +186,12 @@ install_dotnet()
         return
     fi
     for conda in micromamba mamba conda; do
-        if command -v "$conda" >/dev/null && fetch_dotnet "$conda"; then
+        if command -v "$conda" >/dev/null && fetch_dotnet_with_conda "$conda"; then
             return
         fi
     done
-    die "$(how_to_get_dotnet)"
+    fetch_dotnet_from_microsoft || die "$(how_to_get_dotnet)"
+    dotnet_version >/dev/null || die "the .NET SDK in $DOTNET_TREE does not run here: $(dotnet --version 2>&1)"
 }
 
 ensure_dotnet()

@@ -18,7 +18,8 @@ test_a_missing_dotnet_sdk_is_fetched_into_the_tree_and_found_there()
 {
     make_built_tree
     rm -f bin/{apt-get,micromamba,mamba,conda}
-    refuse '--install-dir '"'$PWD/tree/artifacts/dotnet/lib/dotnet'" make -C tree setup
+    export PGRAFT_DOTNET_MIRROR=file://$PWD/nothing
+    refuse "'$PWD/tree/artifacts/dotnet/lib/dotnet', where make finds it" make -C tree setup
     [ ! -e tree/artifacts/dotnet ] || fail "something was left"
     make_conda
     succeed make -C tree setup
@@ -31,4 +32,42 @@ test_a_missing_dotnet_sdk_is_fetched_into_the_tree_and_found_there()
     succeed make -C tree setup
     succeed make -C tree distclean
     [ ! -e tree/artifacts ] || fail "distclean has left something"
+}
+
+# Stands for Microsoft's downloads: each archive that the tree lists is an SDK of one line.
+make_mirror()
+{
+    local name
+    mkdir sdk
+    printf '#!/bin/sh\necho 10.0.401\n' | install /dev/stdin sdk/dotnet
+    while read -r _ name; do
+        mkdir -p "mirror/${name%/*}"
+        tar -czf "mirror/$name" -C sdk .
+    done < <(grep -v '^#' tree/build/dotnet-sdk.sha512)
+    export PGRAFT_DOTNET_MIRROR=file://$PWD/mirror
+}
+
+test_without_conda_the_sdk_comes_from_its_maker_and_only_with_the_published_checksum()
+{
+    make_built_tree
+    rm -f bin/{apt-get,micromamba,mamba,conda}
+    make_mirror
+    refuse 'does not have the checksum that Microsoft has published' make -C tree setup
+    ! compgen -G 'tree/artifacts/dotnet*' || fail "something was left"
+    (cd mirror && sha512sum -- */*) >tree/build/dotnet-sdk.sha512
+    succeed make -C tree setup
+    [[ $output == *".NET SDK 10.0.401 ($PWD/tree/artifacts/dotnet/lib/dotnet/dotnet)"* ]] || fail "it is not used"
+    rm -r mirror
+    succeed make -C tree setup
+}
+
+test_an_sdk_that_does_not_run_is_not_called_installed()
+{
+    make_built_tree
+    rm -f bin/{apt-get,micromamba,mamba,conda}
+    make_mirror
+    printf '#!/bin/sh\necho no libstdc++ >&2; exit 1\n' >sdk/dotnet
+    find mirror -type f -exec tar -czf {} -C sdk . \;
+    (cd mirror && sha512sum -- */*) >tree/build/dotnet-sdk.sha512
+    refuse 'does not run here: no libstdc++' make -C tree setup
 }
