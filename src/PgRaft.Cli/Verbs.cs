@@ -49,7 +49,7 @@ internal sealed class Verbs(Output output)
     [
         Verb(
             "init", "Make this server the primary of a new cluster. Restarts it once.",
-            [Name, .. OfMember, Allow, AuthorityFile, NoRestart],
+            [Name, .. OfMember, Allow, AllowTrust, AuthorityFile, NoRestart],
             g => new Init(SetupOptions.Of(g), Server(g), output).Run(),
             "init", "init --name shop --address 10.0.1.11 --zone A --allow 10.0.0.0/16"),
         Verb(
@@ -155,20 +155,26 @@ internal sealed class Verbs(Output output)
 
     private ExitCode JoinCluster(ParseResult given)
     {
-        JoinToken Token() => JoinToken.Read(given.GetValue(TokenText), given.GetValue(TokenFile));
-
         var options = SetupOptions.Of(given);
         var contact = Endpoint.Parse(given.GetRequiredValue(Contact));
+        var token = new Lazy<JoinToken>(
+            () => JoinToken.Read(given.GetValue(TokenText), given.GetValue(TokenFile)));
         if (options.IsReplica && given.GetValue(AsWitness))
         {
             throw new CommandException(
                 ExitCode.Usage, "a witness cannot be a read replica", "Give one of the two.");
         }
 
-        return given.GetValue(AsWitness)
-            ? new WitnessJoin(options, WitnessUnit.Prepare(given.GetValue(DataDirectory)), output)
-                .Run(contact, Token())
-            : new Join(options, Server(given), output).Run(contact, Token);
+        string? directory = given.GetValue(DataDirectory);
+        if (given.GetValue(AsWitness))
+        {
+            return new WitnessJoin(options, WitnessUnit.Prepare(directory), output)
+                .Run(contact, token.Value);
+        }
+
+        var server = ServerFinder.FindOrCreate(
+            directory, () => Enrollment.Fetch(contact, token.Value).Major, output);
+        return new Join(options, server, output).Run(contact, () => token.Value);
     }
 
     private static ExitCode Token(ParseResult given, Tokens tokens) =>
@@ -190,6 +196,12 @@ internal sealed class Verbs(Output output)
         symbols.OfType<Argument>().ToList().ForEach(verb.Add);
         symbols.OfType<Option>().ToList().ForEach(verb.Add);
         symbols.OfType<Command>().ToList().ForEach(verb.Add);
+        if (!symbols.Contains(Yes))
+        {
+            // A script may give it to every verb, also to those that never ask.
+            verb.Add(new Option<bool>(Yes.Name, [.. Yes.Aliases]) { Hidden = true });
+        }
+
         verb.SetAction(given => (int)run(given));
         _examples[verb] = examples;
         return verb;

@@ -1,5 +1,6 @@
 // How a server was started, so that it is started the same way again. An archive_command often has
-// its credentials in the server's environment.
+// its credentials in the server's environment, so that is taken only where pgraft itself has to
+// give it back: systemd and Debian's tools set their own.
 // Threading: immutable. Failure: what cannot be read is empty.
 namespace PgRaft.Cli.Host;
 
@@ -16,12 +17,14 @@ internal sealed record Launch(string[] Options, string LogFile, string[] Environ
         // A path after -D may be relative to a directory that is no longer known.
         var options = words.Where((word, i) =>
             i > 0 && !word.StartsWith("-D", StringComparison.Ordinal) && words[i - 1] != "-D");
+        string? unit = Systemd.UnitOf(server);
         return new(
             [.. options],
             server.LinkOfPostmaster("fd/2") is ['/', ..] log && Libc.MayWrite(log)
                 && Libc.Stat(log).IsPlainFile
                 ? log
                 : $"{server.Home}/server.log",
-            server.ListOfPostmaster("environ", '\0'), Systemd.UnitOf(server));
+            (unit ?? server.DebianName) is null ? server.ListOfPostmaster("environ", '\0') : [],
+            unit);
     }
 }

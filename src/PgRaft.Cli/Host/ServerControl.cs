@@ -50,6 +50,42 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
         }
     }
 
+    /// <summary>Refuses a caller who may not start and stop the server's unit.</summary>
+    public void RequireRights()
+    {
+        if (Owner.Assumed is null && FindUnit() is { } unit && !Systemd.MayControl(unit))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"{unit} runs this server, and {Environment.UserName} may not start or stop it",
+                "Run pgraft with sudo.");
+        }
+    }
+
+    /// <summary>A member has to come back after a reboot; this says so if it may not.</summary>
+    public void TellOfReboot(Output output)
+    {
+        string? unit = FindUnit();
+        string? remedy =
+            !Systemd.IsRunning ? null
+            : unit is null ? "no unit of systemd runs it. Give it one, and enable that"
+            : Systemd.IsEnabled(unit) ? null
+            : unit != Systemd.UnitOfDebian(server) ? $"run \"systemctl enable {unit}\""
+            : !Files.Read($"{server.Config}/start.conf").Split('\n')
+                .Any(line => line.Split('#')[0].Trim() == "auto")
+                ? $"write \"auto\" into {server.Config}/start.conf"
+            : Systemd.IsEnabled("postgresql.service") ? null
+            : "run \"systemctl enable postgresql\"";
+        if (remedy is not null)
+        {
+            output.Step("Warning", $"this server will not start after a reboot: {remedy}");
+        }
+        else if (!Systemd.IsRunning)
+        {
+            output.Step("Reboot", "there is no systemd; something else has to start this server");
+        }
+    }
+
     private static void Check(string action, ProgramResult result)
     {
         if (result.Status != 0)
@@ -60,19 +96,17 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
         }
     }
 
-    // The journal is the owner's to write, so root runs no other user's unit by its word.
+    // The journal is the owner's to write, so root runs no other user's unit by its word. A Debian
+    // cluster goes through its unit also while that is inactive, or it would run outside systemd.
+    private string? FindUnit() => launch.Unit is { } known && Systemd.IsOfOwner(known)
+        ? known
+        : Systemd.Servers().FirstOrDefault(s => s.Data == server.Data).Unit
+            ?? Systemd.UnitOfDebian(server);
+
     private ProgramResult Run(string action, params string[] options)
     {
-        string? unit = launch.Unit is { } known && Systemd.IsOfOwner(known)
-            ? known
-            : Systemd.Servers().FirstOrDefault(s => s.Data == server.Data).Unit;
-        if (launch.Unit is not null && server.DebianName is not null)
-        {
-            unit ??= $"postgresql@{server.DebianName.Replace('/', '-')}.service";
-        }
-
-        return unit is not null
-            ? Programs.TryRun("systemctl", ["--no-ask-password", action, unit], asCaller: true)
+        return FindUnit() is { } unit
+            ? Systemd.Order(action, unit)
             : server.DebianName is { } name
             ? Programs.TryRun("pg_ctlcluster", [.. name.Split('/'), action], asCaller: true)
             : RunPgCtl(action, options);

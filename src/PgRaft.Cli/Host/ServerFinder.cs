@@ -6,6 +6,11 @@ namespace PgRaft.Cli.Host;
 
 internal static partial class ServerFinder
 {
+    private const string CreateCluster = "/usr/bin/pg_createcluster";
+
+    private static string DebianRoot =>
+        Environment.GetEnvironmentVariable("PG_CLUSTER_CONF_ROOT") ?? "/etc/postgresql";
+
     /// <summary>From here on the program acts as that server's user.</summary>
     public static LocalServer Find(string? given)
     {
@@ -26,8 +31,46 @@ internal static partial class ServerFinder
 
         Owner.Become(
             server.Data,
-            !string.IsNullOrEmpty(given) && Path.GetFullPath(given).TrimEnd('/') == server.Data);
+            !string.IsNullOrEmpty(given) && Path.GetFullPath(given).TrimEnd('/') == server.Data,
+            [.. WhatLeadsTo(server, given)]);
         return server;
+    }
+
+    /// <summary>The same; a Debian host without any cluster gets the one that its package would
+    /// have made, so that Debian's tools and systemd know the server.</summary>
+    public static LocalServer FindOrCreate(string? given, Func<int> major, Output output)
+    {
+        if (string.IsNullOrEmpty(given ?? Environment.GetEnvironmentVariable("PGDATA"))
+            && File.Exists(CreateCluster) && !OfDebian().Any() && !OfRedHat().Any())
+        {
+            string version = $"{major()}";
+
+            // It would take over a data directory that it finds in its usual place.
+            if (Files.List($"/var/lib/postgresql/{version}/main") is [_, ..])
+            {
+                return Find(given);
+            }
+
+            Programs.Run(CreateCluster, version, "main");
+            output.Step("Server", $"this host had none; pg_createcluster has made {version}/main");
+        }
+
+        return Find(given);
+    }
+
+    private static IEnumerable<string> WhatLeadsTo(LocalServer server, string? given)
+    {
+        if (!string.IsNullOrEmpty(given))
+        {
+            yield return Path.GetFullPath(given);
+        }
+
+        string config = server.DebianName is { } name ? $"{DebianRoot}/{name}" : server.Config;
+        if (server.Config != server.Data || server.DebianName is not null)
+        {
+            yield return $"{config}/postgresql.conf";
+            yield return Path.GetFullPath(NamedDataDirectory(config) ?? server.Data);
+        }
     }
 
     private static LocalServer At(string directory) =>
@@ -51,8 +94,7 @@ internal static partial class ServerFinder
 
     // As pg_lsclusters, which alone takes longer than "pgraft status" may.
     private static IEnumerable<LocalServer> OfDebian() =>
-        from version in Below(
-            Environment.GetEnvironmentVariable("PG_CLUSTER_CONF_ROOT") ?? "/etc/postgresql")
+        from version in Below(DebianRoot)
         from config in Below(version)
         let data = DataDirectoryOf(config)
         where data is not null
@@ -70,15 +112,18 @@ internal static partial class ServerFinder
         ? Directory.GetDirectories(directory, "*", new EnumerationOptions()).Order()
         : [];
 
-    private static string? DataDirectoryOf(string config)
+    private static string? DataDirectoryOf(string config) =>
+        NamedDataDirectory(config) is { } named ? Libc.RealPath(named) : null;
+
+    private static string? NamedDataDirectory(string config)
     {
         try
         {
             return DataDirectoryLine().Matches(Files.Read($"{config}/postgresql.conf"))
-                .Select(line => Libc.RealPath(line.Groups[1].Value.Replace("''", "'")))
+                .Select(line => line.Groups[1].Value.Replace("''", "'"))
                 .LastOrDefault();
         }
-        catch (UnauthorizedAccessException)
+        catch (IOException e) when (e.HResult == Libc.AccessDenied)
         {
             // It is another user's.
             return null;

@@ -29,6 +29,23 @@ internal static class Systemd
     public static bool IsOfOwner(string unit) =>
         IsRunning && Show(unit, "User") == Environment.UserName;
 
+    /// <summary>Null unless the server is one of the host's Debian clusters.</summary>
+    public static string? UnitOfDebian(LocalServer server) =>
+        IsRunning && server.DebianName is { } name
+            && Libc.RealPath($"/etc/postgresql/{name}") == server.Config
+            ? $"postgresql@{name.Replace('/', '-')}.service"
+            : null;
+
+    public static bool IsEnabled(string unit) => Ask("is-enabled", "--", unit) == "enabled";
+
+    /// <summary>Found out by ordering the state that the unit has already.</summary>
+    public static bool MayControl(string unit) => Order(
+        Show(unit, "ActiveState") is "inactive" or "failed" or "deactivating" ? "stop" : "start",
+        unit).Status == 0;
+
+    public static ProgramResult Order(string action, string unit) =>
+        Programs.TryRun("systemctl", ["--no-ask-password", action, unit], asCaller: true);
+
     private static string Show(string unit, string property) =>
         Ask("show", $"--property={property}", "--value", "--", unit);
 

@@ -43,6 +43,9 @@ internal static class Options
         HelpName = "NETWORK",
     };
 
+    public static readonly Option<bool> AllowTrust = Flag(
+        "--allow-trust", "Go on although rules without a password become reachable.");
+
     public static readonly Option<string> AuthorityFile = Text(
         "--ca-file", "FILE", "Your own authority, instead of one that pgraft makes.");
 

@@ -20,6 +20,8 @@ internal sealed record SetupOptions(
 
     public long? DelayMs { get; init; }
 
+    public bool AllowsTrust { get; init; }
+
     public static SetupOptions Of(ParseResult given)
     {
         T? Read<T>(Option<string> option, Func<string, T> parse) =>
@@ -43,6 +45,7 @@ internal sealed record SetupOptions(
             given.GetValue(Options.NoRestart), given.GetValue(Options.Replace),
             given.GetValue(Options.Yes), Read(Options.CloneWith, ParseCommand))
         {
+            AllowsTrust = given.GetValue(Options.AllowTrust),
             IsReplica = given.GetValue(Options.AsReplica),
             DelayMs = Read<long?>(Options.Delay, text => ParseDelay(text, given)),
         };

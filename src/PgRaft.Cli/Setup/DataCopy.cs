@@ -20,8 +20,7 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
     public const string PartialName = "pgraft.partial.";
     public const string OldName = ".old.";
 
-    // Each object that a user creates has at least this number.
-    private const int FirstUserOid = 16384;
+    private readonly UnusedCluster _contents = new(installation);
 
     /// <summary>Null if the data directory is empty.</summary>
     public OldData? FindOld()
@@ -43,7 +42,7 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
         return new(
             $"{server.Data}{OldName}{DateTime.UtcNow:yyyyMMdd-HHmmss}",
             installation.SystemId(server.Data),
-            !wasMember && IsUnused(), wasMember);
+            !wasMember && _contents.WhyUsed(server) is null, wasMember);
     }
 
     public void RequireRoom(Session primary)
@@ -122,7 +121,7 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
         }
 
         // Its configuration may be all that somebody has put into it.
-        if (old.IsUnused && server.Config != server.Data && IsUnused(old.Aside, "shut down"))
+        if (old.IsUnused && server.Config != server.Data && _contents.WhyUsed(old.Aside) is null)
         {
             Files.Delete(old.Aside);
             return null;
@@ -132,36 +131,6 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
         return old.Aside;
     }
 
-    private bool IsUnused()
-    {
-        if (server.Postmaster is null)
-        {
-            return IsUnused(server.Data, "shut down");
-        }
-
-        try
-        {
-            if (!IsUnused(server.Data, "in production"))
-            {
-                return false;
-            }
-
-            using var session = Session.OpenLocal(server, Session.Patient);
-            session.Execute("CHECKPOINT");
-            return IsUnused(server.Data, "in production");
-        }
-        catch (CommandException)
-        {
-            return false;
-        }
-    }
-
-    private bool IsUnused(string directory, string state) =>
-        installation.Control(directory, "Database cluster state") == state
-        && int.TryParse(
-            installation.Control(directory, "Latest checkpoint's NextOID"), out int next)
-        && next < FirstUserOid && new FileInfo($"{directory}/pg_wal").LinkTarget is null;
-
     private void SetAside(Journal journal)
     {
         if (journal.Old is not { } old || Directory.Exists(old.Aside))
@@ -169,7 +138,8 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
             return;
         }
 
-        if (installation.SystemId(server.Data) != old.SystemId || (old.IsUnused && !IsUnused()))
+        if (installation.SystemId(server.Data) != old.SystemId
+            || (old.IsUnused && _contents.WhyUsed(server) is not null))
         {
             throw new CommandException(
                 ExitCode.Refused,

@@ -94,13 +94,18 @@ internal sealed class InitPlan(
             Rules = ClusterRoles.RulesFor(options.Networks),
         };
         var control = new ServerControl(server, installation, launch);
+        if (!options.NoRestart || !journal.WasRunning)
+        {
+            control.RequireRights();
+        }
+
         output.Confirm(
             "The server is down. Start it as a primary?",
             options.IsConfirmed || journal.WasRunning);
         control.Start();
         try
         {
-            Check(journal);
+            Check(journal, control);
         }
         catch (CommandException) when (!journal.WasRunning)
         {
@@ -178,7 +183,7 @@ internal sealed class InitPlan(
         return member with { NodeId = 1 };
     }
 
-    private void Check(Journal journal)
+    private void Check(Journal journal, ServerControl control)
     {
         using var session = Open();
         if (Obstacles.FirstOrDefault(o => session.IsTrue(o.Condition)) is (_, { } why, var hint))
@@ -215,6 +220,10 @@ internal sealed class InitPlan(
             "Server",
             $"PostgreSQL {journal.Major} in {server.Data}, at {member.Server}; Raft "
                 + $"port {member.RaftPort}");
+        Exposure.Announce(
+            session, settings.ContainsKey("listen_addresses") ? $"{member.Server}" : null,
+            settings.ContainsKey("ssl"), options.AllowsTrust, output);
+        control.TellOfReboot(output);
         output.Confirm(
             "This restarts the server. Go on?",
             options.IsConfirmed || options.NoRestart || !journal.WasRunning);

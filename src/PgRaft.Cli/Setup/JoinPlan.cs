@@ -35,7 +35,7 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             Cluster = enrollment.Cluster,
             SystemId = enrollment.SystemId,
             Major = enrollment.Major,
-            Old = RequireReplaceable(copy.FindOld(), earlier, enrollment.Major),
+            Old = RequireReplaceable(copy.FindOld(), earlier, enrollment.Major, installation),
             Member = PlanMember(contact, enrollment, installation) with
             {
                 ReplicaOf = options.IsReplica ? (string?)primary.Value(MemberList) : null,
@@ -52,7 +52,10 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         }
 
         copy.RequireRoom(primary);
-        output.Step("Cluster", $"{journal.Cluster}; {contact} has proved that it knows the token");
+        var control = new ServerControl(server, installation, journal.Launch);
+        control.RequireRights();
+        output.Step("Cluster", $"{journal.Cluster}, which has issued the token; at {contact}");
+        control.TellOfReboot(output);
         output.Confirm(
             $"This sets the database in {server.Data} aside. Go on?",
             options.IsConfirmed || journal.Old is null or { IsUnused: true });
@@ -117,7 +120,8 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         }
     }
 
-    private OldData? RequireReplaceable(OldData? old, Journal? earlier, int major)
+    private OldData? RequireReplaceable(
+        OldData? old, Journal? earlier, int major, Installation installation)
     {
         (string Problem, string Hint)? obstacle =
             server.DebianName is { } name && name.Split('/')[0] != $"{major}"
@@ -131,7 +135,11 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             : null;
         if (obstacle is var (problem, hint))
         {
-            throw new CommandException(ExitCode.Refused, $"\"{server.Data}\" {problem}", hint);
+            throw new CommandException(
+                ExitCode.Refused, $"\"{server.Data}\" {problem}", hint,
+                old is { IsUnused: false, WasMember: false } && !options.Replace
+                    ? new UnusedCluster(installation).WhyUsed(server)
+                    : null);
         }
 
         if (new FileInfo($"{server.Data}/pg_wal").LinkTarget is { } wal)

@@ -17,7 +17,7 @@ internal static class WitnessUnit
     {
         given = Path.GetFullPath(string.IsNullOrEmpty(given) ? UsualDirectory : given);
         string directory = Libc.RealPath(given);
-        Owner.Become(directory, given.TrimEnd('/') == directory, User);
+        Owner.Become(directory, given.TrimEnd('/') == directory, [given], User);
         return new LocalServer(directory, directory) { IsWitness = true };
     }
 
