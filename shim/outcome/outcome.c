@@ -112,6 +112,9 @@ is_resumed_before(const PgraftToken *token)
 /*
  * A primary that was put back from a snapshot writes the same positions of its timeline again.
  * Then the commit may be another transaction's, or this server's file one that was left over.
+ *
+ * Only a signed token may name a place in the WAL: with fields of their own choice, callers
+ * could test its bytes.  Any other is judged as if its WAL were gone.
  */
 static void
 refuse_if_overwritten(const PgraftToken *token, List *history)
@@ -119,7 +122,8 @@ refuse_if_overwritten(const PgraftToken *token, List *history)
 	XLogRecPtr	last_of_segment = (token->lsn - 1) | (wal_segment_size - 1);
 	uint64		mark;
 
-	if (pgraft_read_token_mark(token->lsn, tliOfPointInHistory(last_of_segment, history), &mark) ?
+	if (token->is_signed &&
+		pgraft_read_token_mark(token->lsn, tliOfPointInHistory(last_of_segment, history), &mark) ?
 		mark != token->mark : is_resumed_before(token))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -21,6 +21,7 @@ typedef struct PgraftToken
 	uint64		xid;
 	uint64		lsn;
 	uint64		mark;
+	bool		is_signed;		/* otherwise any caller can have made up the fields */
 } PgraftToken;
 
 extern void pgraft_parse_token(const char *text, PgraftToken *token);

@@ -8,6 +8,13 @@
  * record or a timeline that leaves before it.  The record does nothing, and ends in random
  * bytes, which tell it from another at the same place.
  *
+ * Every role may ask for an outcome, so a token is signed.  The key is derived from the random
+ * bytes in pg_control, which every physical copy of the database has and no role can show.  It
+ * needs no set-up, and does not change with the cluster's secret.
+ *
+ * Release 1.2 knows only unsigned tokens.  The declarations of its extension still give those,
+ * so that every server of a cluster that is being upgraded can answer.
+ *
  * Threading: a backend.  Transactions without a token pay nothing.
  *
  * On failure: an error.  Text that is not exactly a token of this cluster is 22023.
@@ -23,6 +30,8 @@
 #include "access/xlog_internal.h"
 #include "access/xloginsert.h"
 #include "catalog/pg_control.h"
+#include "common/hmac.h"
+#include "common/sha2.h"
 #include "storage/fd.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
@@ -30,13 +39,18 @@
 
 #define FUNCTION "pgraft_commit_token()"
 
-/* The version, and the fields in their order; then a checksum of this text (docs/formats.md). */
-#define TOKEN_FORMAT "1-%llx-%llx-%llx-%llx-%llx-%llx-%llx"
+/* The version and the fields; a signature or a checksum of this text follows (docs/formats.md). */
+#define TOKEN_FORMAT "%c-%llx-%llx-%llx-%llx-%llx-%llx-%llx"
+#define UNSIGNED_VERSION '1'
+#define SIGNED_VERSION '2'
+#define SIGNATURE_BYTES 16
+#define KEY_PURPOSE "pgraft commit token"
 
 /* With its headers the record is then a multiple of eight bytes long, and ends without padding. */
 #define RANDOM_BYTES 14
 
 PG_FUNCTION_INFO_V1(pgraft_commit_token);
+PG_FUNCTION_INFO_V1(pgraft_signed_commit_token);
 
 /* A copy of the database that runs as another cluster has the same system identifier. */
 static uint64
@@ -45,15 +59,62 @@ own_cluster(void)
 	return GetSystemIdentifier() ^ pgraft_checksum(pgraft_cluster_id, strlen(pgraft_cluster_id));
 }
 
+/* pg_resetwal leaves zeros where it has to guess, and everybody could sign with those. */
+static bool
+has_key(void)
+{
+	static const char zeros[MOCK_AUTH_NONCE_LEN];
+
+	return memcmp(GetMockAuthenticationNonce(), zeros, sizeof(zeros)) != 0;
+}
+
+static void
+compute_hmac(const uint8 *key, size_t key_bytes, const char *text, uint8 *result)
+{
+	pg_hmac_ctx *context = pg_hmac_create(PG_SHA256);
+
+	if (context == NULL || pg_hmac_init(context, key, key_bytes) < 0 ||
+		pg_hmac_update(context, (const uint8 *) text, strlen(text)) < 0 ||
+		pg_hmac_final(context, result, PG_SHA256_DIGEST_LENGTH) < 0)
+		ereport(ERROR, (errmsg("pgraft: could not compute the signature of a commit token")));
+	pg_hmac_free(context);
+}
+
+static char *
+signature_of(const char *fields)
+{
+	uint8		key[PG_SHA256_DIGEST_LENGTH];
+	uint8		digest[PG_SHA256_DIGEST_LENGTH];
+	char	   *text = palloc0(2 * SIGNATURE_BYTES + 1);
+
+	compute_hmac((const uint8 *) GetMockAuthenticationNonce(), MOCK_AUTH_NONCE_LEN, KEY_PURPOSE, key);
+	compute_hmac(key, sizeof(key), fields, digest);
+	(void) hex_encode((const char *) digest, SIGNATURE_BYTES, text);
+	return text;
+}
+
 static char *
 format_token(const PgraftToken *token)
 {
-	char	   *fields = psprintf(TOKEN_FORMAT, (unsigned long long) token->cluster,
+	char	   *fields = psprintf(TOKEN_FORMAT, token->is_signed ? SIGNED_VERSION : UNSIGNED_VERSION,
+								  (unsigned long long) token->cluster,
 								  (unsigned long long) token->epoch, (unsigned long long) token->timeline,
 								  (unsigned long long) token->timeline_start, (unsigned long long) token->xid,
 								  (unsigned long long) token->lsn, (unsigned long long) token->mark);
 
-	return psprintf("%s-%08x", fields, pgraft_checksum(fields, strlen(fields)));
+	return token->is_signed ? psprintf("%s-%s", fields, signature_of(fields)) :
+		psprintf("%s-%08x", fields, pgraft_checksum(fields, strlen(fields)));
+}
+
+/* The time that this takes does not tell how much of a signature is right. */
+static bool
+has_same_bytes(const char *given, const char *expected, size_t length)
+{
+	volatile char difference = 0;
+
+	for (size_t i = 0; i < length; i++)
+		difference |= given[i] ^ expected[i];
+	return difference == 0;
 }
 
 /*
@@ -65,25 +126,33 @@ pgraft_parse_token(const char *text, PgraftToken *token)
 	const char *start = text + strspn(text, " \t\r\n");
 	size_t		length = strlen(start);
 	unsigned long long fields[7] = {0};
+	char		version = '\0';
 	char	   *clean;
+	char	   *expected;
+	bool		is_whole;
 
 	while (length > 0 && isspace((unsigned char) start[length - 1]))
 		length--;
 	clean = asc_tolower(start, length);
-	(void) sscanf(clean, TOKEN_FORMAT, &fields[0], &fields[1], &fields[2], &fields[3], &fields[4],
+	(void) sscanf(clean, TOKEN_FORMAT, &version, &fields[0], &fields[1], &fields[2], &fields[3], &fields[4],
 				  &fields[5], &fields[6]);
-	*token = (PgraftToken) {fields[0], fields[1], fields[2], fields[3], fields[4], fields[5], fields[6]};
-	if (strcmp(clean, format_token(token)) != 0 || token->lsn < XLOG_BLCKSZ ||
-		!TransactionIdIsNormal((TransactionId) token->xid))
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("pgraft: \"%s\" is not a commit token", text),
-				 errhint("Pass the whole result of " FUNCTION ", unchanged.")));
-	if (token->cluster != own_cluster())
+	*token = (PgraftToken) {fields[0], fields[1], fields[2], fields[3], fields[4], fields[5], fields[6],
+							.is_signed = version == SIGNED_VERSION && has_key()};
+	expected = format_token(token);
+	is_whole = strlen(expected) == length && token->lsn >= XLOG_BLCKSZ &&
+		TransactionIdIsNormal((TransactionId) token->xid);
+
+	/* Before the signature, because another cluster has another key. */
+	if (is_whole && token->cluster != own_cluster())
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("pgraft: this commit token is of another cluster"),
 				 errhint("Ask a server of the cluster in which the transaction ran.")));
+	if (!is_whole || !has_same_bytes(clean, expected, length))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("pgraft: \"%s\" is not a commit token", text),
+				 errhint("Pass the whole result of " FUNCTION ", unchanged.")));
 }
 
 /*
@@ -168,10 +237,10 @@ start_of_timeline(void)
 	return start;
 }
 
-Datum
-pgraft_commit_token(PG_FUNCTION_ARGS)
+static Datum
+take_token(bool is_signed)
 {
-	PgraftToken token;
+	PgraftToken token = {.is_signed = is_signed};
 
 	pgraft_require_managed(FUNCTION);
 	PreventCommandIfReadOnly(FUNCTION);
@@ -192,5 +261,19 @@ pgraft_commit_token(PG_FUNCTION_ARGS)
 	do
 		token.lsn = write_record();
 	while (!pgraft_read_token_mark(token.lsn, pgraft_timeline(), &token.mark));
-	PG_RETURN_TEXT_P(cstring_to_text(format_token(&token)));
+	return CStringGetTextDatum(format_token(&token));
+}
+
+/* pgraft_commit_token() as version 1.2 of the extension declares it. */
+Datum
+pgraft_commit_token(PG_FUNCTION_ARGS)
+{
+	return take_token(false);
+}
+
+/* The same from version 1.3 on. */
+Datum
+pgraft_signed_commit_token(PG_FUNCTION_ARGS)
+{
+	return take_token(has_key());
 }

@@ -1,6 +1,8 @@
 // pgraft_commit_token and pgraft_commit_outcome, also where pg_xact_status is wrong.
 using System.Globalization;
 using System.Numerics;
+using System.Security.Cryptography;
+using System.Text;
 using Npgsql;
 using PgRaft.Cluster.Tests.Columns;
 using PgRaft.Cluster.Tests.Harness;
@@ -20,6 +22,7 @@ public sealed class CommitOutcomeTests : ServerTest
     private const int Epoch = 2;
     private const int TimelineStart = 4;
     private const int Xid = 5;
+    private const int Lsn = 6;
     private const int Mark = 7;
 
     [Fact]
@@ -52,6 +55,7 @@ public sealed class CommitOutcomeTests : ServerTest
             cluster, (open, Committed), ($" {committed.ToUpperInvariant()}\n", Committed),
             (With(committed, TimelineStart, 1), RolledBack));
         await AssertRefusalsAsync(primary, standby, committed);
+        await AssertOnlySignedTokensReadWalAsync(cluster, committed, rolledBack);
     }
 
     [Fact]
@@ -204,17 +208,59 @@ public sealed class CommitOutcomeTests : ServerTest
         }
     }
 
+    // A wrong mark shows only if the WAL is read.
+    private static async Task AssertOnlySignedTokensReadWalAsync(
+        ManagedCluster cluster, string committed, string rolledBack)
+    {
+        var primary = cluster.Servers[1];
+        byte[] key = await KeyAsync(primary);
+        Assert.Equal(committed, Sign(key, committed));
+        string altered = With(committed, Mark, 1);
+        await AssertCannotTellAsync(primary, Sign(key, altered));
+        Assert.Matches("^22023.*not a commit token", (await primary.ErrorOfAsync(
+            $"SELECT pgraft_commit_outcome('{Sign(new byte[key.Length], altered)}')")).Message);
+
+        await using var session = await primary.OpenAsync();
+        await session.ExecuteAsync("DROP EXTENSION pgraft; CREATE EXTENSION pgraft VERSION '1.2'");
+        string unsigned = await TokenAsync(session, "BEGIN", "COMMIT");
+        await session.ExecuteAsync(
+            "SET synchronous_commit = remote_apply; ALTER EXTENSION pgraft UPDATE");
+        Assert.Equal(unsigned, With(unsigned, Mark, Field(unsigned, Mark)));
+        await AssertOutcomesAsync(
+            cluster, (unsigned, Committed), (With(rolledBack, Mark, 1), RolledBack),
+            (altered, Committed), (With(committed, Lsn, Field(committed, Lsn) - 3), Committed));
+    }
+
+    private static async Task<byte[]> KeyAsync(TestServer server)
+    {
+        string control = await Command.RunAsync(
+            Path.Combine(TestRun.BinDirectory, "pg_controldata"), server.DataDirectory);
+        string nonce = control.Split('\n').Single(
+            line => line.StartsWith("Mock authentication nonce:", StringComparison.Ordinal));
+        return HMACSHA256.HashData(
+            Convert.FromHexString(nonce.Split(':')[1].Trim()), "pgraft commit token"u8);
+    }
+
+    // The signed token with the same fields, as docs/formats.md describes it.
+    private static string Sign(byte[] key, string token)
+    {
+        string text = $"2{token[1..token.LastIndexOf('-')]}";
+        byte[] digest = HMACSHA256.HashData(key, Encoding.ASCII.GetBytes(text));
+        return $"{text}-{Convert.ToHexStringLower(digest.AsSpan(0, 16))}";
+    }
+
     private static async Task AssertRefusalsAsync(
         TestServer primary, TestServer standby, string token)
     {
-        string golden = await File.ReadAllTextAsync(Path.Combine(
-            TestRun.Top, "tests/PgRaft.Cluster.Tests/golden/commit_token_v1.txt"));
+        static string Golden(int version) => File.ReadAllText(Path.Combine(
+            TestRun.Top, $"tests/PgRaft.Cluster.Tests/golden/commit_token_v{version}.txt"));
+
         (string Text, string Error)[] refused =
         [
             ("", "22023.*not a commit token"), (token[..^1], "22023.*not a commit token"),
             (token.Insert(token.Length - 10, "1"), "22023.*not a commit token"),
-            (golden, "22023.*another cluster"), (With(token, Epoch, 99), "22023.*not reached"),
-            (With(token, Xid, 5), "55000.*too old"), (With(token, Mark, 1), "55000.*replaced"),
+            (Golden(1), "22023.*another cluster"), (Golden(2), "22023.*another cluster"),
+            (With(token, Epoch, 99), "22023.*not reached"), (With(token, Xid, 5), "55000.*too old"),
         ];
         foreach (var (text, error) in refused)
         {
@@ -230,11 +276,11 @@ public sealed class CommitOutcomeTests : ServerTest
     private static ulong Field(string token, int place) =>
         ulong.Parse(token.Split('-')[place], NumberStyles.HexNumber, CultureInfo.InvariantCulture);
 
-    // The token of a transaction that differs in one field, as docs/formats.md describes it.
+    // The unsigned token of a transaction that differs in one field.
     private static string With(string token, int place, ulong value)
     {
         string[] fields = token.Split('-')[..^1];
-        fields[place] = $"{value:x}";
+        (fields[0], fields[place]) = ("1", $"{value:x}");
         string text = string.Join('-', fields);
         uint sum = text.Aggregate(uint.MaxValue, (crc, c) => BitOperations.Crc32C(crc, (byte)c));
         return $"{text}-{~sum:x8}";
