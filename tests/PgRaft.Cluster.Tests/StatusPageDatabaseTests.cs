@@ -18,7 +18,8 @@ public sealed class StatusPageDatabaseTests : StatusPageTest
 
     [Fact]
     [FiguresOf(
-        "databases", "Node", "Zone", "Address", "Role", "Timeline", "Lag", "Commits wait", "Note")]
+        "databases", "Node", "Zone", "Address", "Role", "Timeline", "Lag", "Confirms commits",
+        "Note")]
     [FiguresOf("events", "Time", "Change", "Primary", "No writes for", "Ordered by", "Cause")]
     public async Task The_headline_is_true_in_each_state()
     {
@@ -46,13 +47,16 @@ public sealed class StatusPageDatabaseTests : StatusPageTest
         await HeadlineAsync(page, "degraded", "warn", "Degraded: node 2 takes writes; node 1: it");
         string[] wanted =
         [
-            "1|eu-1|–|unknown|–|–|–|it has not reported recently",
+            "1|eu-1|127.0.0.1|unknown|–|–|–|it has not reported recently",
             $"2|eu-2|127.0.0.1:{second.Port}|primary|2|–|–|",
             $"3|eu-3|127.0.0.1:{third.Port}|standby|2|0 B, 0.0 s|yes|",
         ];
         await Poll.UntilAsync(
             "the page shows them", () => page.EvaluateAsync<string[]>(Rows, "databases"),
             rows => rows.SequenceEqual(wanted));
+        Assert.Contains(
+            "warning node 1: it has not reported recently. ",
+            await page.Locator("#findings li").AllTextContentsAsync());
 
         await first.StartAsync();
         await cluster.FollowedAsync(second);

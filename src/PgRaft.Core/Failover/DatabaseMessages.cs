@@ -160,6 +160,15 @@ public sealed record DatabaseReport
 
     /// <summary>Of a read replica: it gets the WAL of its epoch, and keeps up.</summary>
     public bool GetsWal { get; init; }
+
+    /// <summary>Its replay is seconds behind the WAL that it has. Since 1.3, as the rest.</summary>
+    public bool IsSlow { get; init; }
+
+    /// <summary>See <see cref="MemberObservation.ReceivedLsn"/>.</summary>
+    public ulong ReceivedLsn { get; init; }
+
+    /// <summary>What its machine calls itself; null = not known.</summary>
+    public string? HostName { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in
@@ -256,6 +265,10 @@ public sealed record DatabaseAnswer
     /// <summary>Of the leader's state: a member that has started may still go by an old one.
     /// </summary>
     public long Revision { get; init; }
+
+    /// <summary>How long ago a primary last had a permit; null = the leader does not know, or runs
+    /// release 1.2.</summary>
+    public long? SincePermitMs { get; init; }
 }
 
 /// <summary>What a primary knows a member's WAL receiver by; 0 = by its name alone.</summary>
@@ -264,4 +277,9 @@ public readonly record struct MemberToken(int NodeId, ulong Token);
 /// <summary>A member's database for people.</summary>
 public sealed record DatabaseRow(
     int NodeId, string Role, int? Timeline, long? LagBytes, double? LagSeconds, string? Sync,
-    string? Address, string? Note, string? ApiUrl = null);
+    string? Address, string? Note, string? ApiUrl = null)
+{
+    /// <summary>The name of its machine and its server's port, as last heard; null = not known.
+    /// Operators may name it so, and nobody connects there.</summary>
+    public string? Alias { get; init; }
+}

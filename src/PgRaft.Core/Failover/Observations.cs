@@ -78,6 +78,18 @@ public sealed record MemberObservation
     /// <summary>WAL that it has, and has not replayed.</summary>
     public long BacklogBytes { get; init; }
 
+    /// <summary>Its replay is seconds behind, so it is passed over wherever that loses nothing.
+    /// </summary>
+    public bool IsSlow { get; init; }
+
+    /// <summary>Its WAL goes on beyond its report up to here, with an incomplete record; 0 = it
+    /// does not. A standby that is still replaying counts such a record, and has no more commits
+    /// for that.</summary>
+    public ulong ReceivedLsn { get; init; }
+
+    /// <summary>It has every commit of a server that has reported up to here.</summary>
+    public ulong CoveredLsn => Math.Max(Report?.AgreedLsn ?? 0, ReceivedLsn);
+
     /// <summary>What it has found when it tried to connect to the others; null = nothing.</summary>
     public UpstreamCheck[]? Checks { get; init; }
 

@@ -25,6 +25,8 @@ internal sealed class DatabaseMember(
 
     private readonly CancellationTokenSource _stopping = new();
     private readonly Alarm _alarm = new();
+    private readonly PostmasterWatch _postmaster = new();
+    private readonly string _hostName = Environment.MachineName;
     private readonly UpstreamChecks _checks = new(nodeOptions.Self.NodeId);
     private readonly SemaphoreSlim _turn = new(1, 1);
     private readonly RepeatedError _error = new(logger);
@@ -134,6 +136,7 @@ internal sealed class DatabaseMember(
         await _serverList.Written.ConfigureAwait(false);
         _stopping.Dispose();
         _alarm.Dispose();
+        _postmaster.Dispose();
         _turn.Dispose();
     }
 
@@ -256,8 +259,8 @@ internal sealed class DatabaseMember(
             failover, server, _server.Record, [.. node.GetMembers().Select(m => m.Address.NodeId)],
             new MemberSettings(
                 current.Priority, current.HostOr(nodeOptions.Self.Host), server.Port,
-                current.ConnInfo, current.Zone.Length == 0 ? null : current.Zone),
-            _checks.Results);
+                current.ConnInfo, current.Zone.Length == 0 ? null : current.Zone, _hostName),
+            _checks.Results, _postmaster.HangsMs(database.NowMs));
     }
 
     private async Task ExecuteAsync(MemberOrder order)

@@ -36,7 +36,7 @@ internal sealed class DatabaseRequests(
         isLastKnown = isLastKnown && arguments.ReadBool();
         arguments.End();
         return isLastKnown
-            ? WriteAsync(response, member()?.View?.LastRows ?? [])
+            ? WriteAsync(response, WithAliases(member()?.View?.LastRows ?? []))
             : GetCurrentAsync(context, response);
     }
 
@@ -201,6 +201,13 @@ internal sealed class DatabaseRequests(
             response, node.GetMembers().Select(m => own.LocalRowOf(m.Address.NodeId, reason)))
             .ConfigureAwait(false);
     }
+
+    // pgraft_node() also finds a server by the name of its machine, unless several have that name.
+    internal static IEnumerable<DatabaseRow> WithAliases(IReadOnlyList<DatabaseRow> rows) =>
+        rows.Concat(rows.Where(r => r.Alias is not null)
+            .GroupBy(r => r.Alias!.Split(':')[0], StringComparer.OrdinalIgnoreCase)
+            .Where(same => same.Count() == 1)
+            .Select(same => same.First() with { Address = same.First().Alias }));
 
     private static bool IsUnanswered(Exception e) =>
         e is OperationCanceledException

@@ -7,14 +7,17 @@
 namespace PgRaft.Core.Failover;
 
 /// <param name="UnixMs">The leader's time of day.</param>
-/// <param name="SilentMs">For how long the primary has had no permit that it asked for; 0 unless
-/// it is replaced for that.</param>
+/// <param name="SilentMs">How long ago the primary could last commit; null = no member knows, as
+/// after a restart of all.</param>
 /// <param name="PrimaryLsn">The last that was heard of the end of its WAL; 0 = nothing.</param>
 /// <param name="Reports">Of this term.</param>
 internal readonly record struct EventLog(
-    long UnixMs, long SilentMs, ulong PrimaryLsn, MemberReports Reports)
+    long UnixMs, long? SilentMs, ulong PrimaryLsn, MemberReports Reports)
 {
     private const string Protected = "commits have all the protection of the rules again";
+
+    // In the cause, where it also tells the leader that closes the event.
+    private const string UnknownStart = "; it is not known when writes stopped";
 
     /// <summary>The rules in one line.</summary>
     public static string RulesOf(FailoverState state) =>
@@ -64,10 +67,11 @@ internal readonly record struct EventLog(
     public FailoverState Closed(FailoverState state)
     {
         long unixMs = UnixMs;
-        return Amend(state, e => e with { PauseMs = Math.Max(0, unixMs - e.AtMs) }) with
-        {
-            OpenEvent = 0,
-        };
+        var closed = Amend(
+            state, e => e.Cause.Contains(UnknownStart, StringComparison.Ordinal)
+                ? e
+                : e with { PauseMs = Math.Max(0, unixMs - e.AtMs) });
+        return closed with { OpenEvent = 0 };
     }
 
     private static FailoverState Amend(
@@ -118,8 +122,9 @@ internal readonly record struct EventLog(
         if (wasStable)
         {
             var kind = next.Phase == EpochPhase.Running ? EventKind.Switchover : EventKind.Failover;
-            next = Add(next, kind, order.Reason ?? "", order);
-            var (atMs, lsn) = (UnixMs - SilentMs, PrimaryLsn);
+            long? silentMs = kind == EventKind.Switchover ? 0 : SilentMs;
+            next = Add(next, kind, order.Reason + (silentMs is null ? UnknownStart : ""), order);
+            var (atMs, lsn) = (UnixMs - (silentMs ?? 0), PrimaryLsn);
             return Amend(
                 next with { OpenEvent = next.Events[^1].Number },
                 e => e with { AtMs = Math.Max(0, atMs), From = before.Primary, FromLsn = lsn });

@@ -111,6 +111,7 @@ public static class LeaderDecision
             .OrderBy(m => m.IsDelayed)
             .ThenBy(m => m.MissingSlots)
             .ThenBy(m => m.HasProblem)
+            .ThenBy(m => m.IsSlow)
             .ThenByDescending(m => m.Priority)
             .ThenBy(m => m.BacklogBytes / NotableBacklogBytes)
             .ThenBy(m => state.AreApart(state.Primary, m.NodeId))
@@ -276,13 +277,15 @@ public static class LeaderDecision
             return Wait("the primary has restarted, and not all standbys have reported their WAL");
         }
 
-        // Slots come before WAL that nobody was promised. In async mode all of it may have been.
+        // Slots and a quick promotion come before WAL that nobody was promised. In async mode all
+        // of it may have been.
         var next = Candidates(state, seen)
             .OrderByDescending(m => m.NodeId == state.Successor && m.Unfit is null)
             .ThenByDescending(m => WouldWrite(state, seen, m))
             .ThenBy(m => m.IsDelayed)
             .ThenBy(m => state.Mode == SyncMode.Async ? 0 : m.MissingSlots)
-            .ThenByDescending(m => m.Report!.Value.AgreedLsn)
+            .ThenBy(m => m.IsSlow)
+            .ThenByDescending(m => m.CoveredLsn)
             .ThenByDescending(m => m.IsReady)
             .ThenBy(m => m.MissingSlots)
             .ThenByDescending(m => m.IsRestarted && m.NodeId == state.Primary)
@@ -330,10 +333,7 @@ public static class LeaderDecision
         FailoverState state, LeaderObservations seen, MemberObservation[] reported,
         MemberObservation candidate) => Covers(
             state, seen,
-            [
-                .. reported.Where(
-                    m => m.Report!.Value.AgreedLsn <= candidate.Report!.Value.AgreedLsn),
-            ]);
+            [.. reported.Where(m => m.Report!.Value.AgreedLsn <= candidate.CoveredLsn)]);
 
     // A server that has lost WAL counts only together with all members: then there is no more to
     // be had. That holds in async mode too, where any other server is enough.

@@ -78,8 +78,10 @@ public sealed class LeaderState
             Permits.Grant(state.Epoch, permitMs, nowMs);
         }
 
+        _contact.OnContact(mayCommit ? nowMs : null, nowMs);
         return OfPrimary(state, report, last, nowMs) with
         {
+            SincePermitMs = _contact.SincePermitMs(nowMs),
             PermitEpoch = mayCommit ? state.Epoch : 0,
             PermitMs = permitMs,
             MayRestartForRejoin = report.WantsToRejoin
@@ -289,13 +291,14 @@ public sealed class LeaderState
             : default;
 
     private EventLog EventsOf(ClusterView cluster, long nowMs) => cluster.State is { } state
-        ? new EventLog(
-            cluster.UnixMs,
-            Permits.IsGranted(state, nowMs)
-                ? Reports[state.Primary]?.Report.StalledMs ?? 0
-                : nowMs - _contact.LastHeardMs(state, Permits.RenewedMs),
-            _contact.EndOf(state), Reports)
+        ? new EventLog(cluster.UnixMs, SilentMs(state, nowMs), _contact.EndOf(state), Reports)
         : new EventLog(cluster.UnixMs, 0, 0, Reports);
+
+    // A primary whose disk hangs gets permits, and commits nothing.
+    private long? SilentMs(FailoverState state, long nowMs) =>
+        _contact.SincePermitMs(nowMs) is { } sinceMs
+            ? Math.Max(sinceMs, Reports.Recent(state, state.Primary, nowMs)?.StalledMs ?? 0)
+            : null;
 
     private LeaderOrder OrderOf(
         LeaderAction action, FailoverState state, ClusterView cluster, long nowMs)

@@ -228,6 +228,8 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             BacklogBytes = report.Role == ServerRole.Standby
                 ? Math.Max(0, (long)(report.EndLsn - report.ReplayedLsn))
                 : 0,
+            IsSlow = report.IsSlow && state.Mode != SyncMode.Async,
+            ReceivedLsn = report.ReceivedLsn,
             IsLeftAlone = !isOurs || report.IsOff,
             HasWithdrawn = report.Epoch == state.Epoch && report.ReportedEpoch != state.Epoch,
         };

@@ -20,7 +20,43 @@ public static class MemberRows
         "it was restored from a backup, and may lack acknowledged commits until it has caught up";
 
     /// <summary>A member's row. That of the primary also says what the leader waits for.</summary>
-    public static DatabaseRow Of(LeaderState leader, FailoverState state, int nodeId, long nowMs)
+    public static DatabaseRow Of(LeaderState leader, FailoverState state, int nodeId, long nowMs) =>
+        leader.Reports[nodeId]?.Report is { HostName: { } name } last
+            ? RowOf(leader, state, nodeId, nowMs) with
+            {
+                Alias = $"{name}:{last.Port.ToString(CultureInfo.InvariantCulture)}",
+            }
+            : RowOf(leader, state, nodeId, nowMs);
+
+    /// <summary>The rows of the read replicas; null = there are none.</summary>
+    public static DatabaseRow[]? OfReplicas(LeaderState leader, FailoverState state, long nowMs)
+    {
+        ulong end = leader.Reports.Recent(state, state.Primary, nowMs)?.EndLsn ?? 0;
+        return state.Replicas.Count == 0
+            ? null
+            : [.. state.Replicas.Select(id => leader.Replicas.RowOf(state, id, end, nowMs))];
+    }
+
+    /// <summary>What is wrong with a member's server; null = nothing.</summary>
+    internal static string? TroubleOf(
+        MemberReports reports, FailoverState state, int nodeId, long nowMs) =>
+        reports[nodeId]?.Report.IsOff == true ? Off
+        : reports.Recent(state, nodeId, nowMs) is not { } report ? Silent
+        : report.Note ?? (report.IsRestored && nodeId == state.Primary ? Restored
+            : report.Waiting ?? report.Unfit
+            ?? (report.IsDelayed ? Delayed
+                : report.Role == ServerRole.Standby && IsWithoutWal(reports, state, nodeId)
+                    ? WhyNoWal(reports, state, report)
+                : report.IsRestored ? Restored
+                : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
+                : report.StalledMs > StalledMs ? "its disk is stalled"
+                : LesserTroubleOf(reports, state, report, nowMs)));
+
+    internal static string LacksSlots(int count) =>
+        $"lacks {Words.Count(count, "replication slot")} of the primary; its log says why";
+
+    private static DatabaseRow RowOf(
+        LeaderState leader, FailoverState state, int nodeId, long nowMs)
     {
         var reports = leader.Reports;
         string? waiting = nodeId == state.Primary ? leader.Waiting : null;
@@ -64,33 +100,6 @@ public static class MemberRows
                 : TroubleOf(reports, state, nodeId, nowMs) ?? waiting,
             report.ApiUrl);
     }
-
-    /// <summary>The rows of the read replicas; null = there are none.</summary>
-    public static DatabaseRow[]? OfReplicas(LeaderState leader, FailoverState state, long nowMs)
-    {
-        ulong end = leader.Reports.Recent(state, state.Primary, nowMs)?.EndLsn ?? 0;
-        return state.Replicas.Count == 0
-            ? null
-            : [.. state.Replicas.Select(id => leader.Replicas.RowOf(state, id, end, nowMs))];
-    }
-
-    /// <summary>What is wrong with a member's server; null = nothing.</summary>
-    internal static string? TroubleOf(
-        MemberReports reports, FailoverState state, int nodeId, long nowMs) =>
-        reports[nodeId]?.Report.IsOff == true ? Off
-        : reports.Recent(state, nodeId, nowMs) is not { } report ? Silent
-        : report.Note ?? (report.IsRestored && nodeId == state.Primary ? Restored
-            : report.Waiting ?? report.Unfit
-            ?? (report.IsDelayed ? Delayed
-                : report.Role == ServerRole.Standby && IsWithoutWal(reports, state, nodeId)
-                    ? WhyNoWal(reports, state, report)
-                : report.IsRestored ? Restored
-                : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
-                : report.StalledMs > StalledMs ? "its disk is stalled"
-                : LesserTroubleOf(reports, state, report, nowMs)));
-
-    internal static string LacksSlots(int count) =>
-        $"lacks {Words.Count(count, "replication slot")} of the primary; its log says why";
 
     // Missing slots can last, and another problem can be their cause: both are told.
     private static string? LesserTroubleOf(

@@ -2,8 +2,8 @@
 //
 // Why it is hard: PostgreSQL knows only "any n of these". For a commit to be outside the primary's
 // zone, fewer than n of these may be inside. And a failover needs the reports of all but n - 1 of
-// them, and may have to promote any of them: so one that could not take over at once, or
-// would lose replication slots, counts only if there are too few others.
+// them, and may have to promote any of them: so one that could not take over at once,
+// replays slowly, or would lose replication slots, counts only if there are too few others.
 // Threading: pure. Failure: none.
 namespace PgRaft.Core.Failover;
 
@@ -47,7 +47,7 @@ public static class QuorumChoice
     {
         var end = seen.Members.FirstOrDefault(m => m.NodeId == primary)?.Report?.AgreedLsn;
         var heard = seen.Members.Where(m => m.Report?.Epoch == state.Epoch
-            && seen.Hears(state, m) && m is { IsDelayed: false, Unfit: null }
+            && seen.Hears(state, m) && m is { IsDelayed: false, Unfit: null, IsSlow: false }
             && !(m.MissingSlots > 0 && m.Report?.AgreedLsn > end));
         return Of(state, primary, heard) ?? OfAll(state, seen, primary);
     }
@@ -81,7 +81,9 @@ public static class QuorumChoice
 
     private static int[] Best(MemberObservation[] all, int enough)
     {
-        var some = Array.FindAll(all, m => m is { IsReady: true, MissingSlots: 0 });
+        var whole = Array.FindAll(all, m => m is { IsReady: true, MissingSlots: 0 });
+        var some = Array.FindAll(whole, m => !m.IsSlow);
+        some = some.Length >= enough ? some : whole;
         some = some.Length >= enough ? some : Array.FindAll(all, m => m.IsReady);
         some = some.Length >= enough ? some : Array.FindAll(all, m => m.Priority > 0);
         return Array.ConvertAll(some.Length >= enough ? some : all, m => m.NodeId);

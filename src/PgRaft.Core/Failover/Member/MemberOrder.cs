@@ -8,8 +8,10 @@ namespace PgRaft.Core.Failover;
 /// <param name="Port">See <paramref name="Host"/>.</param>
 /// <param name="ConnInfo">pgraft.replication_conninfo.</param>
 /// <param name="Zone">pgraft.zone; null = none.</param>
+/// <param name="HostName">What its machine calls itself; null = not known.</param>
 public readonly record struct MemberSettings(
-    int Priority, string Host, int Port, string ConnInfo, string? Zone = null);
+    int Priority, string Host, int Port, string ConnInfo, string? Zone = null,
+    string? HostName = null);
 
 /// <summary>All that a member decides by.</summary>
 /// <param name="State">As far as it has applied the log; null = management has not begun.</param>
@@ -18,9 +20,10 @@ public readonly record struct MemberSettings(
 /// <param name="Members">Node ids.</param>
 /// <param name="Settings">Its own.</param>
 /// <param name="Checks">What it has found when it last connected to the others.</param>
+/// <param name="PostmasterHangsMs">For how long its postmaster has hung; 0 = it does not.</param>
 public readonly record struct MemberInput(
     FailoverState? State, ServerState Server, MemberRecord? Record, IReadOnlyList<int> Members,
-    MemberSettings Settings, UpstreamCheck[]? Checks = null);
+    MemberSettings Settings, UpstreamCheck[]? Checks = null, long PostmasterHangsMs = 0);
 
 /// <summary>What a server's replication settings are to say.</summary>
 /// <param name="Epoch">Of the role.</param>

@@ -5,6 +5,11 @@ namespace PgRaft.Core.Failover;
 /// <summary>Describes a member's server.</summary>
 public static class MemberReport
 {
+    private const string Hangs = "its postmaster hangs, so it takes no connections";
+
+    // A busy disk holds a postmaster up for less. A primary hands over failover_after later.
+    private const int HangGraceMs = 1000;
+
     /// <summary>The report of a member that has no part in what is under way.</summary>
     public static DatabaseReport Of(int nodeId, in MemberInput input)
     {
@@ -41,7 +46,11 @@ public static class MemberReport
             IsRestored = server.IsRestored,
             IsRestarted = record?.RestartedLsn is > 0,
             IsDelayed = server.IsDelayed,
-            Problem = server.Problem,
+            Problem = input.PostmasterHangsMs > state?.FailoverAfterMs + HangGraceMs
+                ? Hangs
+                : server.Problem,
+            Unfit = input.PostmasterHangsMs > HangGraceMs ? Hangs : null,
+            HostName = input.Settings.HostName,
             Zone = input.Settings.Zone,
             Checks = ChecksOf(input),
             HasLostPrimary = server is { Role: ServerRole.Standby, IsReceiving: false }

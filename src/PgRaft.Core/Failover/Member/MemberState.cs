@@ -42,6 +42,7 @@ public sealed class MemberState
     private readonly Roles _roles = new();
     private readonly Draining _draining = new();
     private readonly Fitness _fitness = new();
+    private readonly ReplayPace _pace = new();
     private readonly RecordChanges _changes;
     private readonly VacancySteps _vacancy;
     private readonly PrimarySteps _primary;
@@ -316,7 +317,8 @@ public sealed class MemberState
             WantsToRejoin = _move.WantsToRejoin && !server.IsEnding,
             HasForeignWal = _move.HasForeignWal,
             Note = _move.Note,
-            Unfit = _fitness.Judge(server, _roles.Last, nowMs),
+            Unfit = _fitness.Judge(server, _roles.Last, nowMs) ?? plain.Unfit,
+            IsSlow = _pace.IsSlow(server, nowMs),
             Waiting = nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null,
             FeederId = _standby.Feeding?.FeederId ?? 0,
             GetsWal = _move.Phase == MemberPhase.Following

@@ -88,6 +88,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     /// <summary>How much of its WAL a standby has not replayed.</summary>
     public ulong BacklogBytes { get; set; }
 
+    /// <summary>Since when its postmaster hangs.</summary>
+    public long? HangsSinceMs { get; set; }
+
     /// <summary>How long it takes to go by a role; 0 = as chance has it.</summary>
     public int ReloadMs { get; set; }
 

@@ -32,6 +32,69 @@ public sealed class HistoryScenarios
         Assert.InRange(change.PauseMs!.Value, pauseMs - 100, pauseMs + 700);
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void After_an_outage_of_all_servers_the_pause_is_not_known(int seed)
+    {
+        var cluster = new SimulatedCluster(seed);
+
+        cluster.KillAll();
+        cluster.Run(13_000);
+        cluster.StartAll();
+        cluster.Settle();
+
+        var change = Assert.Single(cluster.State!.Events, e => e.From != 0);
+        Assert.Null(change.PauseMs);
+        Assert.Contains("not known when writes stopped", change.Cause, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_time_without_a_majority_is_not_left_out_of_the_pause()
+    {
+        var cluster = new SimulatedCluster(seed: 7);
+        cluster.Raft.Favourite = cluster[3];
+
+        cluster[1].Kill();
+        cluster[2].Kill();
+        cluster.Run(13_000);
+        cluster[2].Start();
+        cluster.Settle();
+
+        var change = Assert.Single(cluster.State!.Events, e => e.From != 0);
+        Assert.True(change.PauseMs is null or >= 13_000, $"{change}");
+    }
+
+    // The others may have had permits meanwhile.
+    [Theory]
+    [InlineData(2000, 2100L)]
+    [InlineData(60_000, null)]
+    public void A_member_that_was_out_of_contact_for_long_does_not_know_the_last_permit(
+        int gapMs, long? sinceMs)
+    {
+        var contact = new PrimaryContact();
+        contact.OnAnswer(new DatabaseAnswer { SincePermitMs = 100 }, 1, null, nowMs: 1000);
+
+        contact.OnContact(permitMs: null, nowMs: 1000 + gapMs);
+
+        Assert.Equal(sinceMs, contact.SincePermitMs(1000 + gapMs));
+    }
+
+    [Fact]
+    public void The_pause_counts_from_the_last_permit_while_that_is_still_valid()
+    {
+        var cluster = new SimulatedCluster(seed: 8, failoverAfterMs: 1500);
+        cluster.MakeLeader(cluster[3]);
+        long lostMs = cluster.Clock.NowMs;
+
+        cluster[1].Kill();
+        cluster.Settle();
+
+        var change = Assert.Single(cluster.State!.Events, e => e.From != 0);
+        Assert.Equal("the primary's server is down", change.Cause);
+        Assert.InRange(change.AtMs, lostMs - 300, lostMs + 10);
+    }
+
     [Fact]
     public void A_switchover_names_who_has_ordered_it_and_loses_no_WAL()
     {

@@ -199,7 +199,8 @@ internal sealed class Node
         var settings = new MemberSettings(Priority, "host", Id, "", Zone);
         var order = member.Step(
             new MemberInput(
-                state, Server.GetState(), Record, _cluster.Ids, settings, _checks.Results),
+                state, Server.GetState(), Record, _cluster.Ids, settings, _checks.Results,
+                _clock.NowMs - Server.HangsSinceMs ?? 0),
             _clock.NowMs);
         Invariants.OnDecision(this, order);
         if (order is MemberOrder.Ask(var report))
