@@ -72,8 +72,6 @@ internal sealed class Decisions
             }),
         Rule.PrimaryOnLine => MemberDecision.Next(
             State, _servers[i] with { PrimaryTimeline = State.History.Newest }),
-        Rule.ReportsOfThisEpoch when State.Phase == EpochPhase.Promoting =>
-            MemberDecision.Next(State, _servers[i] with { ReportedEpoch = State.Epoch }),
         _ => MemberDecision.Next(State, _servers[i]),
     };
 
@@ -157,7 +155,9 @@ internal sealed class Decisions
         {
             NodeId = IdOf(i),
             Epoch = server.Epoch,
-            ReportedEpoch = server.ReportEpoch,
+
+            // The search forgets reports once a server is appointed, and withdraws none.
+            ReportedEpoch = State.Phase == EpochPhase.Promoting ? State.Epoch : server.ReportEpoch,
             IsPrimary = server.IsPrimary != 0,
             Upstream = server.Upstream == World.Nobody ? 0 : IdOf(server.Upstream),
             History = HistoryOf(server.Wal),

@@ -11,6 +11,11 @@ public sealed class FailoverSearchTests
     [Fact]
     public void Nothing_is_broken_within_two_epochs() => AssertKept(new Bounds { Epochs = 2 });
 
+    // A search in which no failover ends would find nothing either.
+    [Fact]
+    public void The_search_gets_as_far_as_a_second_primary() =>
+        Assert.NotNull(new Search(new Bounds { Epochs = 2 }, Rule.Coverage).Run().Broken);
+
     [Fact]
     [Trait("Category", "slow")]
     public void Nothing_is_broken_within_three_epochs() => AssertKept(new Bounds());
