@@ -1,5 +1,5 @@
 // Members that are copies of one database authenticate each other without a secret of their own.
-// A node without a database behaves as release 1.1 does: it neither offers nor answers a challenge.
+// A node without a database neither offers nor answers a challenge.
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Text;
@@ -139,7 +139,7 @@ public sealed class MemberKeyTests : IAsyncDisposable
 
         await IsRefusedAsync(await WaitingAsync(1, "ours"));
 
-        // Its cluster may still run release 1.1.
+        // Its cluster may not require the key.
         await using var invitation = FakePeer.Call((await WaitingAsync(2, "ours")).Address, 3);
         Assert.True(await FakePeer.InviteAsync(invitation));
     }

@@ -4,7 +4,7 @@
 // Why it is hard: to require the key must never cut a member off, or it would cause a failover.
 // So every node always offers the proof (KeyExchange), and begins to require it only when all
 // members are known to give it. Each decides that alone, and then keeps to it. A node without
-// members has nobody to wait for, and nobody to ask whether its cluster still runs release 1.1: it
+// members has nobody to wait for, and nobody to ask whether its cluster requires the key: it
 // requires the key if its database is a copy of one whose member did, which has left a mark there.
 // Threading: any thread; only KeepAsync writes files. Failure: what cannot be saved is in force all
 // the same, and is tried again.
@@ -22,7 +22,7 @@ internal sealed partial class MemberKey
     public const string NotProved = "does not prove that it has the cluster's database";
 
     /// <summary>Why a peer may not, for a refusal.</summary>
-    public const string Causes = "it has another database or node_id, runs pgraft 1.1, or has "
+    public const string Causes = "it has another database or node_id, or has "
         + "pgraft.auth_enabled or pgraft.tls_enabled on";
 
     private static readonly TimeSpan SaveAgainAfter = TimeSpan.FromSeconds(10);
@@ -71,7 +71,7 @@ internal sealed partial class MemberKey
     public bool IsSettled => _state is { IsRequired: true } && Mode != KeyMode.Off;
 
     /// <summary>Whether peers that do not prove the key are refused. A read replica has no
-    /// members of release 1.1 to wait for.</summary>
+    /// members to wait for.</summary>
     public bool IsRequired => IsSettled
         || (_options.IsReplica && Mode != KeyMode.Off && Keys.Count > 0) || (IsWanted
         && (HasMembers ? Awaited().Length == 0 : _wasMarked || Mode == KeyMode.On)
