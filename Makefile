@@ -12,6 +12,7 @@ ifdef PGRAFT_SHIM_BUILD
 MODULE_big = pgraft
 SOURCE_TREE := $(patsubst %/,%,$(dir $(firstword $(MAKEFILE_LIST))))
 OBJS := $(patsubst $(SOURCE_TREE)/%.c,%.o,$(sort $(wildcard $(SOURCE_TREE)/shim/*.c $(SOURCE_TREE)/shim/*/*.c)))
+OBJS += scripts.o
 EXTENSION = pgraft
 DATA = $(notdir $(wildcard $(VPATH)/pgraft--*.sql))
 PGFILEDESC = "pgraft - automatic failover inside PostgreSQL"
@@ -36,6 +37,14 @@ $(shell touch xlocale.h)
 endif
 
 $(OBJS): $(wildcard $(srcdir)/shim/*.h $(srcdir)/shim/*/*.h) $(srcdir)/Makefile
+
+# The library carries its shell scripts, without their comment lines, as pgraft_NAME_script.
+scripts.c: $(sort $(wildcard $(srcdir)/shim/*/*.sh)) $(srcdir)/Makefile
+	@for script in $(filter %.sh,$^); do \
+	  echo "const char pgraft_$$(basename $$script .sh)_script[] = {"; \
+	  grep -v '^ *#' $$script | od -An -v -tu1 | sed 's/[0-9][0-9]*/&,/g'; \
+	  echo '0};'; \
+	done >$@.new && mv $@.new $@
 
 ifneq ($(filter install uninstall,$(MAKECMDGOALS)),)
 ifeq ($(origin prefix),command line)

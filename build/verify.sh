@@ -154,7 +154,7 @@ check_median_length()
 
 check_file_length()
 {
-    { code_files; sources '*.sh' '*.awk' -- build tests docker; } | xargs -r wc -l |
+    { code_files; sources '*.sh' '*.awk' -- shim build tests docker; } | xargs -r wc -l |
         awk -v max="$MAX_FILE_LINES" \
             '$2 != "total" && $1 > max { print $2 ": " $1 " lines"; bad = 1 } END { exit bad }'
 }
@@ -252,7 +252,7 @@ check_shell()
             shellcheck -x -P build -S warning -e SC2154 "$file" || bad=1
         fi
         no_match $'^ *\t|[ \t]+$' "$file" || bad=1
-    done < <(sources '*.sh' -- build tests docker; echo .ci/run)
+    done < <(sources '*.sh' -- shim build tests docker; echo .ci/run)
     return "$bad"
 }
 

@@ -152,7 +152,7 @@ promote(PgraftDatabase *seen)
 {
 	int			fd;
 
-	/* The order of these files counts, and no second one may stay: see pgraft_restore_script. */
+	/* The order of these files counts, and no second one may stay: see wal/restore.sh. */
 	pgraft_note_promotion();
 	if (PromoteIsTriggered() && pgraft_has_marker(PGRAFT_MARKER_PROMOTED))
 		return;

@@ -32,15 +32,14 @@
 static bool
 fetch(const char *name)
 {
-	StringInfo	command = makeStringInfo();
-	char	   *arguments[] = {"timeout", "-k", "1", LIMIT_S, "/bin/sh", "-c", NULL, NULL};
+	/* That the archive lacks the file is the usual answer, and no news. */
+	char	   *arguments[] = {
+		"timeout", "-k", "1", LIMIT_S, "/bin/sh", "-c", "exec /bin/sh -c \"$0\" sh </dev/null >/dev/null 2>&1",
+		pgraft_fetch_command(recoveryRestoreCommand, name), NULL
+	};
 	pid_t		child;
 	int			status;
 
-	/* That the archive lacks the file is the usual answer, and no news. */
-	appendStringInfoString(command, "exec </dev/null >/dev/null 2>&1; ");
-	pgraft_append_fetch(command, recoveryRestoreCommand, name);
-	arguments[lengthof(arguments) - 2] = command->data;
 	(void) unlink(PGRAFT_FETCHED);
 	if (pgraft_spawn(arguments, &child) != 0 || waitpid(child, &status, 0) != child)
 		return false;

@@ -5,7 +5,7 @@
  * An archive has more than that: a primary that stops archives its last segment, which
  * goes on after the point where its successor's timeline begins, and a restore test adds
  * a timeline of its own.  PostgreSQL would replay the one and aim at the other, and the
- * standby could follow no more.  So a script (commands.c) refuses
+ * standby could follow no more.  So restore.sh refuses
  *
  * - history files that differ from the timelines which the member has written down,
  * - the segments of an ended timeline, from the one in which it ends,
@@ -32,53 +32,6 @@
 #include "access/xlog_internal.h"
 #include "catalog/pg_control.h"
 #include "common/controldata_utils.h"
-
-/*
- * PostgreSQL removes the file "promote" when it stops looking for a timeline to follow.  The
- * data may be a backup that is newer than what the member knows.  A command that is not found
- * would end the standby, and a mistyped one all standbys.
- */
-const char *const pgraft_restore_script =
-	"d=$PGRAFT_MEMBER_DIR\n"
-	"if [ -e pgraft.recovered ]; then restore; exit; fi\n"
-	"[ ! -e standby.signal ] || trap 'case $? in 126|127) exit 1; esac' EXIT\n"
-	"is_promoted() { [ -e \"$d/promoted\" ] && [ ! -e promote ]; }\n"
-	"forks() { echo $(grep -v '^#' $1 | cut -f1,2); }\n"
-	"leads_through_data() {\n"
-	"  own=pg_wal/$(printf %08X $PGRAFT_DATA_TIMELINE).history\n"
-	"  [ ! -e $own ] || [ \"$(sed \"/^$PGRAFT_DATA_TIMELINE[[:space:]]/,\\$d\" $2 | forks -)\" = \"$(forks $own)\" ] || return\n"
-	"  [ pg_wal/$1 != $own ] || return 0\n"
-	"  fork=$(grep \"^$PGRAFT_DATA_TIMELINE[[:space:]]\" $2 | cut -f2)\n"
-	"  [ -n \"$fork\" ] && [ $(((0x${fork%/*} << 32) + 0x${fork#*/})) -ge $PGRAFT_DATA_END ]\n"
-	"}\n"
-	"fits_data() {\n"
-	"  [ $PGRAFT_DATA_END = 0 ] || [ $((0x${1%.history})) -lt $PGRAFT_DATA_TIMELINE ] || is_promoted ||\n"
-	"    leads_through_data $1 $2 ||\n"
-	"    ! echo \"pgraft: $1 is not restored: this server has WAL that is not in that timeline's history\" >&2\n"
-	"}\n"
-	"if [ ! -e \"$d/timelines\" ]; then restore && { [ $1 = ${1%.history} ] || fits_data $1 $2; }; exit; fi\n"
-	"before= expected=\n"
-	"if [ $1 != ${1%.history} ]; then\n"
-	"  wanted=$((0x${1%.history}))\n"
-	"  while read -r timeline start; do\n"
-	"    expected=\"$expected${before:+ $before $start}\" before=$timeline\n"
-	"    if [ $timeline = $wanted ]; then\n"
-	"      restore </dev/null || exit\n"
-	"      [ \" $(forks $2)\" = \"$expected\" ] && fits_data $1 $2; exit\n"
-	"    fi\n"
-	"  done <\"$d/timelines\"\n"
-	"  [ $wanted -le $PGRAFT_DATA_TIMELINE ] || is_promoted || exit 1\n"
-	"  restore && fits_data $1 $2; exit\n"
-	"else\n"
-	"  [ ! -e \"$d/archive_closed\" ] || exit 1\n"
-	"  wanted=$((0x${1%????????????????})) segment=${1#????????}\n"
-	"  end=$(((0x${segment%????????} << 32) + (0x${segment#????????} + 1) * $PGRAFT_SEGMENT_BYTES))\n"
-	"  while read -r timeline start; do\n"
-	"    [ \"$before\" != $wanted ] || [ $end -le $(((0x${start%/*} << 32) + 0x${start#*/})) ] || exit 1\n"
-	"    before=$timeline\n"
-	"  done <\"$d/timelines\"\n"
-	"fi\n"
-	"restore";
 
 /* Whether a file in pg_wal is wholly a part of the cluster's history, before its newest timeline. */
 bool

@@ -1,19 +1,22 @@
 /*
  * commands.c
- *	  Runs restore_command and archive_command inside scripts of pgraft's.
+ *	  Runs restore_command and archive_command through restore.sh and archive.sh.
  *
  * Why it is hard: PostgreSQL has no hook for either command, and none that runs early in
  * the startup process or the archiver.  So the settings get variables of their own here,
  * which SHOW and every reload use, and the variables that PostgreSQL executes are derived
  * from them.  The scripts are in the environment, so that messages show little more than
- * the administrator's text.  A script gets %f and %p as $1 and $2, and the administrator's
- * commands as the functions "archive" and "restore".
+ * the administrator's text.  That text is a quoted argument of the script, which gives it a
+ * shell of its own.  PostgreSQL replaces the placeholders in it as always; no value of theirs
+ * has a quote.
  *
  * Threading: the postmaster installs it; the hooks run in every process that reloads.
  *
  * On failure: a command that would become too long runs as it is, with a warning.
  */
 #include "wal/wal.h"
+
+#include "utils/memutils.h"
 
 /* A %r that permits no cleanup. */
 #define NO_RESTART_POINT "000000000000000000000000"
@@ -24,23 +27,46 @@ static int	archive_mode_setting;
 static bool is_managed;
 
 /*
- * A restore_command that fetches a file to PGRAFT_FETCHED.  Without a name, %f and %% stay
- * for the archiver to replace.
+ * A restore_command that fetches a file to PGRAFT_FETCHED.  Without a name it is for the archiver,
+ * which replaces %f and %%, and from PostgreSQL 16 on fails for any other percent sign.
  */
-void
-pgraft_append_fetch(StringInfo text, const char *restore, const char *name)
+char *
+pgraft_fetch_command(const char *restore, const char *name)
 {
+	StringInfo	text = makeStringInfo();
+
 	for (const char *c = restore; *c != '\0'; c++)
 	{
-		if (c[0] != '%' || c[1] == '\0')
+		if (c[0] != '%')
 			appendStringInfoChar(text, *c);
-		else if (*++c == 'p' || *c == 'r')
-			appendStringInfoString(text, *c == 'p' ? PGRAFT_FETCHED : NO_RESTART_POINT);
-		else if (name != NULL && (*c == 'f' || *c == '%'))
-			appendStringInfoString(text, *c == 'f' ? name : "%");
+		else if (c[1] == 'p' || c[1] == 'r' || c[1] == 'f')
+		{
+			c++;
+			appendStringInfoString(text, *c == 'p' ? PGRAFT_FETCHED : *c == 'r' ? NO_RESTART_POINT : name ?: "%f");
+		}
 		else
-			appendBinaryStringInfo(text, c - 1, 2);
+		{
+			appendStringInfoString(text, name != NULL ? "%" : "%%");
+			c += c[1] == '%';
+		}
 	}
+	return text->data;
+}
+
+/* As one word of the shell. */
+static char *
+quoted(const char *command)
+{
+	StringInfo	word = makeStringInfo();
+
+	appendStringInfoChar(word, '\'');
+	for (const char *c = command; *c != '\0'; c++)
+		if (*c == '\'')
+			appendStringInfoString(word, "'\\''");
+		else
+			appendStringInfoChar(word, *c);
+	appendStringInfoChar(word, '\'');
+	return word->data;
 }
 
 /* Before PostgreSQL 16 a command is cut off silently; no placeholder grows by more than 64. */
@@ -73,27 +99,22 @@ replace(char **variable, const char *plain, bool is_wrapped, const char *wrapped
 	*variable = copy;
 }
 
-/* The line break ends a comment in the administrator's text. */
+/* The archiver does without a restore_command that would make its own command too long. */
 static void
 derive_commands(const char *restore, const char *archive)
 {
-	StringInfoData text;
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft commands", ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(scratch);
+	char	   *wrapped = psprintf("set -- %%f %%p %s %s " PGRAFT_FETCHED "; eval \"$PGRAFT_ARCHIVE\"",
+								   quoted(archive), quoted(pgraft_fetch_command(restore, NULL)));
 
-	initStringInfo(&text);
-	appendStringInfo(&text, "restore() (:; %s\n); set -- %%f %%p; eval \"$PGRAFT_RESTORE\"", restore);
-	replace(&recoveryRestoreCommand, restore, is_managed, text.data);
-
-	resetStringInfo(&text);
-	appendStringInfo(&text, "archive() (:; %s\n); ", archive);
-	if (restore[0] != '\0')
-	{
-		appendStringInfoString(&text, "restore() (:; ");
-		pgraft_append_fetch(&text, restore, NULL);
-		appendStringInfoString(&text, "\n); ");
-	}
-	appendStringInfo(&text, "set -- %%f %%p %s; eval \"$PGRAFT_ARCHIVE\"", restore[0] != '\0' ? PGRAFT_FETCHED : "''");
-	replace(&XLogArchiveCommand, archive, is_managed && archive_mode_setting == ARCHIVE_MODE_ON, text.data);
-	pfree(text.data);
+	if (restore[0] == '\0' || !fits(wrapped))
+		wrapped = psprintf("set -- %%f %%p %s; eval \"$PGRAFT_ARCHIVE\"", quoted(archive));
+	replace(&XLogArchiveCommand, archive, is_managed && archive_mode_setting == ARCHIVE_MODE_ON, wrapped);
+	replace(&recoveryRestoreCommand, restore, is_managed,
+			psprintf("set -- %%f %%p %s; eval \"$PGRAFT_RESTORE\"", quoted(restore)));
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(scratch);
 }
 
 static void

@@ -7,7 +7,7 @@
  * are taken, but cannot tell a file that is missing from an archive that is out.  So
  *
  * - a promoted server archives nothing before its first permit, and so nothing at all if
- *   it was promoted by hand or its appointment has not lasted (pgraft_archive_script),
+ *   it was promoted by hand or its appointment has not lasted (archive.sh),
  *   not even later as a standby;
  * - it skips the numbers of registered timelines that it never got (TimelineFiles.cs);
  * - and it archives no ".partial" file, whose name has only the old timeline's number.  The

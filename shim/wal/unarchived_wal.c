@@ -14,7 +14,7 @@
  *   first checkpoint, so with frequent failovers no WAL would ever be removed.
  *
  * Why it is hard: so a file can be offered twice, many commands refuse one that exists,
- * and PostgreSQL would try it for ever.  Such "inherited" files are listed for the script.
+ * and PostgreSQL would try it for ever.  Such "inherited" files are listed for archive.sh.
  *
  * Threading: the postmaster while it has no children, and the worker's main thread.
  *
@@ -44,34 +44,6 @@
  */
 #define WAKE_MS 5000
 #define WAKE_FOR_MS 60000
-
-/*
- * A promotion that the member has ordered is registered within moments (new_timeline.c).
- *
- * An inherited file that is refused counts as archived if it can be restored.  Without a
- * restore_command it counts if this command is known to refuse what the archive has: a new
- * primary tries that with its history file, right after the archive has taken it.
- */
-const char *const pgraft_archive_script =
-	"if [ -e standby.signal ] && [ ! -e \"$PGRAFT_MEMBER_DIR/inherited\" ]; then\n"
-	"  echo \"pgraft: $1 is not archived before this server is a member of its cluster\" >&2; exit 1\n"
-	"fi\n"
-	"waits=50\n"
-	"while [ -e \"$PGRAFT_MEMBER_DIR/unregistered\" ] && [ -e \"$PGRAFT_MEMBER_DIR/database\" ] &&\n"
-	"  [ ! -e standby.signal ] && [ ! -e pgraft.recovered ]; do\n"
-	"  [ -e \"$PGRAFT_MEMBER_DIR/promoted\" ] && [ $((waits -= 1)) -gt 0 ] && sleep 0.1 && continue\n"
-	"  echo \"pgraft: $1 is not archived: the cluster has not registered this server as its primary\" >&2; exit 1\n"
-	"done\n"
-	"archive; status=$?\n"
-	"if [ $status != 0 ] && [ $status -le 125 ] && grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/inherited\"; then\n"
-	"  if [ -n \"$3\" ]; then\n"
-	"    rm -f $3; restore && [ -f $3 ] && [ $(wc -c <$3) = $(wc -c <$2) ] && status=0; rm -f $3\n"
-	"  elif [ -e \"$PGRAFT_MEMBER_DIR/archive_refuses\" ]; then status=0; fi\n"
-	"elif [ $status = 0 ] && [ -z \"$3\" ] && [ $1 != ${1%.history} ] && [ ! -e standby.signal ] &&\n"
-	"  [ -e \"$PGRAFT_MEMBER_DIR/database\" ] && ! grep -qsxF $1 \"$PGRAFT_MEMBER_DIR/inherited\"; then\n"
-	"  archive 2>/dev/null || touch \"$PGRAFT_MEMBER_DIR/archive_refuses\"\n"
-	"fi\n"
-	"exit $status";
 
 /* Whether this life of the server began as a standby with files to archive. */
 static bool has_leftovers = false;

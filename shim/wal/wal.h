@@ -17,20 +17,22 @@
 
 /* ---- commands.c ---- */
 
+/* The Makefile makes these of restore.sh and archive.sh. */
+extern const char pgraft_restore_script[];
+extern const char pgraft_archive_script[];
+
 extern void pgraft_wrap_commands(void);
-extern void pgraft_append_fetch(StringInfo text, const char *restore, const char *name);
+extern char *pgraft_fetch_command(const char *restore, const char *name);
 extern ArchiveMode pgraft_archive_mode(void);
 
 /* ---- archived_wal.c: what is restored ---- */
 
-extern const char *const pgraft_restore_script;
 extern void pgraft_prepare_restore(void);
 extern bool pgraft_is_of_ended_timeline(const char *name);
 extern bool pgraft_is_foreign_timeline(TimeLineID timeline, XLogRecPtr start);
 
 /* ---- unarchived_wal.c: what is archived ---- */
 
-extern const char *const pgraft_archive_script;
 extern void pgraft_prepare_archiver(void);
 extern void pgraft_keep_leftovers(void);
 extern void pgraft_share_leftovers(void);

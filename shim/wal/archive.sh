@@ -1,0 +1,84 @@
+# shellcheck shell=sh
+# Runs archive_command, only for WAL that belongs in the cluster's archive, and copes with a file
+# that another server has archived already; unarchived_wal.c and new_timeline.c say why.
+#
+#   $1  the file's name (%f)
+#   $2  its path (%p)
+#   $3  archive_command, with its placeholders replaced
+#   $4  restore_command, which fetches the same file to $5; both are absent if there is none
+#
+# It runs in the data directory, as PostgreSQL's archive_command (commands.c). PGRAFT_MEMBER_DIR
+# is pgraft.data_dir.
+#
+# On failure: the command's status, or 1 for a file that has to wait. The build embeds this file
+# without its comment lines.
+
+wal_name=$1 wal_path=$2 archive_command=$3 restore_command=${4-} fetched=${5-}
+member=$PGRAFT_MEMBER_DIR
+
+refuse()
+{
+    echo "pgraft: $wal_name is not archived$1" >&2
+    exit 1
+}
+
+archive()
+{
+    /bin/sh -c "$archive_command" sh
+}
+
+is_inherited()
+{
+    grep -qsxF "$wal_name" "$member/inherited"
+}
+
+# A promotion that the member has ordered is registered within moments.
+await_registration()
+{
+    waits=50
+    while [ -e "$member/unregistered" ] && [ -e "$member/database" ] &&
+        [ ! -e standby.signal ] && [ ! -e pgraft.recovered ]; do
+        waits=$((waits - 1))
+        if [ ! -e "$member/promoted" ] || [ "$waits" = 0 ] || ! sleep 0.1; then
+            refuse ": the cluster has not registered this server as its primary"
+        fi
+    done
+}
+
+# Without a restore_command, a failure means that if the command is known to refuse such files.
+is_in_archive()
+{
+    if [ -z "$restore_command" ]; then
+        [ -e "$member/archive_refuses" ]
+        return
+    fi
+    rm -f "$fetched"
+    /bin/sh -c "$restore_command" sh && [ -f "$fetched" ] && [ "$(wc -c <"$fetched")" = "$(wc -c <"$wal_path")" ]
+    found=$?
+    rm -f "$fetched"
+    return "$found"
+}
+
+# A new primary offers its history file a second time, right after the archive has taken it.
+learn_whether_it_refuses()
+{
+    if [ -z "$restore_command" ] && [ "$wal_name" != "${wal_name%.history}" ] && [ ! -e standby.signal ] &&
+        [ -e "$member/database" ] && ! is_inherited && ! archive 2>/dev/null; then
+        touch "$member/archive_refuses" && sync "$member/archive_refuses" "$member"
+    fi
+}
+
+# "test -e" cannot tell a missing file from a directory that cannot be searched.
+[ -e "$member/." ] || LC_ALL=C stat "$member/." 2>&1 | grep -q 'No such file' ||
+    refuse ": $member cannot be read"
+
+[ ! -e standby.signal ] || [ -e "$member/inherited" ] || refuse " before this server is a member of its cluster"
+await_registration
+archive
+status=$?
+if [ "$status" = 0 ]; then
+    learn_whether_it_refuses
+elif [ "$status" -le 125 ] && is_inherited && is_in_archive; then
+    status=0
+fi
+exit "$status"
