@@ -1,6 +1,6 @@
 /*
  * sql_cluster.c
- *	  Functions about the cluster: founding, membership, self-test, debugging.
+ *	  Functions about the cluster: membership and debugging.
  *
  * Threading: the main thread of a backend.
  *
@@ -15,32 +15,14 @@
 #include "utils/json.h"
 
 #define CHANGE_COLUMNS 2
-#define ENDPOINT_COLUMNS 6
-#define HISTORY_COLUMNS 5
 
 #define LARGEST_GOOD_SIZE 7
 
-PG_FUNCTION_INFO_V1(pgraft_init);
 PG_FUNCTION_INFO_V1(pgraft_add_node);
 PG_FUNCTION_INFO_V1(pgraft_add_replica);
 PG_FUNCTION_INFO_V1(pgraft_remove_node);
-PG_FUNCTION_INFO_V1(pgraft_update_node);
-PG_FUNCTION_INFO_V1(pgraft_transfer_leadership);
-PG_FUNCTION_INFO_V1(pgraft_get_nodes);
 PG_FUNCTION_INFO_V1(pgraft_get_nodes_from_raft);
-PG_FUNCTION_INFO_V1(pgraft_get_endpoint_status);
-PG_FUNCTION_INFO_V1(pgraft_get_leadership_changes);
-PG_FUNCTION_INFO_V1(pgraft_test);
 PG_FUNCTION_INFO_V1(pgraft_set_debug);
-
-Datum
-pgraft_init(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_INIT, true, "initialize the cluster");
-	PG_RETURN_BOOL(pgraft_call_bool(&request));
-}
 
 /*
  * Sizes that cost more than they give: an even number tolerates no more
@@ -116,39 +98,6 @@ pgraft_remove_node(PG_FUNCTION_ARGS)
 	PG_RETURN_BOOL(change_members(&request));
 }
 
-Datum
-pgraft_update_node(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_reject_null(fcinfo, 0, "node_id");
-	pgraft_reject_null(fcinfo, 1, "address");
-	pgraft_reject_null(fcinfo, 2, "port");
-	pgraft_request_init(&request, PGRAFT_REQ_UPDATE_NODE, true, "update node");
-	pgraft_add_arguments(&request, fcinfo);
-	PG_RETURN_BOOL(pgraft_call_bool(&request));
-}
-
-/* Without a target, or with a null one, the best of the others takes over. */
-Datum
-pgraft_transfer_leadership(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_TRANSFER_LEADERSHIP, true, "transfer leadership");
-	pgraft_add_arguments(&request, fcinfo);
-	PG_RETURN_BOOL(pgraft_call_bool(&request));
-}
-
-Datum
-pgraft_get_nodes(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_GET_NODES, false, "get the nodes");
-	return pgraft_return_set(fcinfo, &request, PGRAFT_NODE_COLUMNS);
-}
-
 static const char *
 json_bool(bool value, bool isnull)
 {
@@ -193,33 +142,6 @@ pgraft_get_nodes_from_raft(PG_FUNCTION_ARGS)
 	}
 	appendStringInfoChar(&json, ']');
 	PG_RETURN_TEXT_P(cstring_to_text_with_len(json.data, json.len));
-}
-
-Datum
-pgraft_get_endpoint_status(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_ENDPOINT_STATUS, false, "get the endpoint's status");
-	return pgraft_return_set(fcinfo, &request, ENDPOINT_COLUMNS);
-}
-
-Datum
-pgraft_get_leadership_changes(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_HISTORY, false, "get the leadership changes");
-	return pgraft_return_set(fcinfo, &request, HISTORY_COLUMNS);
-}
-
-Datum
-pgraft_test(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_TEST, false, "run the self-test");
-	PG_RETURN_BOOL(pgraft_call_bool(&request));
 }
 
 Datum

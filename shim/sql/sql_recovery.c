@@ -1,6 +1,6 @@
 /*
  * sql_recovery.c
- *	  Functions about what outlives a member: snapshots, backups, restoring one,
+ *	  Functions about what outlives a member: backups, restoring one,
  *	  and going on alone after the majority is lost.
  *
  * The core reads and writes the files, as the user that the server runs as.  So
@@ -24,7 +24,6 @@
 #define RECOVERY_COLUMNS 3
 #define US_PER_MS INT64CONST(1000)
 
-PG_FUNCTION_INFO_V1(pgraft_snapshot);
 PG_FUNCTION_INFO_V1(pgraft_backup);
 PG_FUNCTION_INFO_V1(pgraft_backup_info);
 PG_FUNCTION_INFO_V1(pgraft_restore);
@@ -51,16 +50,6 @@ static void
 require_reader(void)
 {
 	require_role(ROLE_PG_READ_SERVER_FILES, "pg_read_server_files", "read a backup");
-}
-
-/* Nothing is lost with the answer: asked again, it finds the snapshot. */
-Datum
-pgraft_snapshot(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_SNAPSHOT, false, "take a snapshot");
-	PG_RETURN_INT64(pgraft_call_int64(&request));
 }
 
 Datum
