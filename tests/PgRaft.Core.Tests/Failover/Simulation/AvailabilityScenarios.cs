@@ -193,6 +193,24 @@ public sealed class AvailabilityScenarios
     }
 
     [Fact]
+    public void Older_quorums_stay_until_a_standby_has_the_WAL_of_a_new_primary()
+    {
+        var cluster = new SimulatedCluster(seed: 13);
+        cluster.MakeLeader(cluster[3]);
+
+        cluster[1].Kill();
+        cluster.Until("the epoch ends", () => cluster.State!.Epoch == 2);
+        cluster[2].Server.IsDeaf = cluster[3].Server.IsDeaf = true;
+        cluster.Until("one runs", () => cluster.State is { Epoch: 2, Phase: EpochPhase.Running });
+        cluster.Run(1000);
+        Assert.Equal(2, cluster.State!.Quorums.Count);
+        cluster[2].Server.IsDeaf = cluster[3].Server.IsDeaf = false;
+        cluster.Settle();
+
+        Assert.Equal(1, Assert.Single(cluster.State.Quorums).Needed);
+    }
+
+    [Fact]
     public void A_switchover_without_a_primary_is_refused()
     {
         var cluster = Start(seed: 8);

@@ -36,6 +36,42 @@ public sealed class SpareScenarios
     }
 
     [Fact]
+    public void One_of_five_stays_while_a_failover_would_need_its_report()
+    {
+        var cluster = new SimulatedCluster(seed: 5, size: 5);
+
+        cluster[5].Server.IsDeaf = true;
+        cluster.Run(1000);
+        Assert.StartsWith(
+            "a failover would still need", WhyNeeded(cluster, 5), StringComparison.Ordinal);
+        cluster.Until("it can be spared", () => WhyNeeded(cluster, 5) is null);
+
+        Assert.Equal([2, 3, 4], Assert.Single(cluster.State!.Quorums).Standbys);
+    }
+
+    [Fact]
+    public void One_that_strict_commits_wait_for_leaves_at_once()
+    {
+        var cluster = new SimulatedCluster(seed: 6, size: 5, SyncMode.Strict, standbys: 4);
+
+        cluster[5].Server.IsDeaf = true;
+        cluster.Run(1000);
+
+        Assert.Null(WhyNeeded(cluster, 5));
+    }
+
+    [Fact]
+    public void One_of_three_stays_when_another_has_said_that_it_stops()
+    {
+        var cluster = new SimulatedCluster(seed: 7);
+
+        cluster[2].Server.IsEnding = true;
+        cluster.Run(500);
+
+        Assert.Equal("the other members that are up are no majority", WhyNeeded(cluster, 3));
+    }
+
+    [Fact]
     public void No_server_is_spared_during_a_switchover()
     {
         var cluster = new SimulatedCluster(seed: 3);
