@@ -4,3 +4,12 @@
 
 CREATE OR REPLACE FUNCTION pgraft_commit_token() RETURNS text
 	AS 'MODULE_PATHNAME', 'pgraft_signed_commit_token' LANGUAGE C VOLATILE;
+
+-- Several settings and the rules of failover in one change
+
+CREATE FUNCTION pgraft_change_config(settings jsonb, mode text DEFAULT NULL,
+	standbys integer DEFAULT NULL, failover_after interval DEFAULT NULL, max_lag bigint DEFAULT NULL)
+	RETURNS boolean AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft_change_config(jsonb, text, integer, interval, bigint) IS
+	'changes settings of all servers, and rules of failover: all of them, or none';
+REVOKE ALL ON FUNCTION pgraft_change_config(jsonb, text, integer, interval, bigint) FROM PUBLIC;

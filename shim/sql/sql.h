@@ -92,6 +92,14 @@ extern void pgraft_reject_null(FunctionCallInfo fcinfo, int arg, const char *nam
 extern const char *pgraft_state_name(PgraftWorkerState state);
 extern const char *pgraft_role_name(int32 role);
 
+/* ---- sql_database.c ---- */
+
+extern void pgraft_warn_of_rules(FunctionCallInfo fcinfo, int first);
+
+/* ---- trial_start.c ---- */
+
+extern void pgraft_try_settings(List *wanted);
+
 /* ---- upstreams.c: whether the other servers can be followed ---- */
 
 extern PgraftFinding *pgraft_try_upstreams(int32 *count);

@@ -208,6 +208,27 @@ report_short_permit(int64 failover_ms)
 			 errhint("To avoid that pause, lower \"pgraft.election_timeout\" on all members too, or raise failover_after.")));
 }
 
+/* Of rules that have been set; "first" is the number of the argument "mode". */
+void
+pgraft_warn_of_rules(FunctionCallInfo fcinfo, int first)
+{
+	int			after = first + 2;
+	int			lag = first + 3;
+
+	if (!PG_ARGISNULL(after) && pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(after)) > LONG_FAILOVER_MS)
+		ereport(WARNING,
+				(errmsg("pgraft: a primary that fails is now replaced only after %s",
+						DatumGetCString(DirectFunctionCall1(interval_out, PG_GETARG_DATUM(after)))),
+				 errhint("Give a unit, as in '1500 ms': a number alone means seconds.")));
+	if (!PG_ARGISNULL(after))
+		report_short_permit(pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(after)));
+	if (!PG_ARGISNULL(lag) && PG_GETARG_INT64(lag) > 0 && PG_GETARG_INT64(lag) < SMALL_LAG_BYTES)
+		ereport(WARNING,
+				(errmsg("pgraft: max_lag is now only %d bytes", (int) PG_GETARG_INT64(lag)),
+				 errdetail("In mode async, a standby that lacks more WAL does not replace a primary that fails."),
+				 errhint("Give a unit, as in max_lag => pg_size_bytes('64MB'): a number alone means bytes.")));
+}
+
 Datum
 pgraft_configure_failover(PG_FUNCTION_ARGS)
 {
@@ -218,18 +239,7 @@ pgraft_configure_failover(PG_FUNCTION_ARGS)
 	pgraft_add_arguments(&request, fcinfo);
 	pgraft_add_caller(&request);
 	is_done = pgraft_call_bool(&request);
-	if (!PG_ARGISNULL(2) && pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(2)) > LONG_FAILOVER_MS)
-		ereport(WARNING,
-				(errmsg("pgraft: a primary that fails is now replaced only after %s",
-						DatumGetCString(DirectFunctionCall1(interval_out, PG_GETARG_DATUM(2)))),
-				 errhint("Give a unit, as in '1500 ms': a number alone means seconds.")));
-	if (!PG_ARGISNULL(2))
-		report_short_permit(pgraft_milliseconds_of(PG_GETARG_INTERVAL_P(2)));
-	if (!PG_ARGISNULL(3) && PG_GETARG_INT64(3) > 0 && PG_GETARG_INT64(3) < SMALL_LAG_BYTES)
-		ereport(WARNING,
-				(errmsg("pgraft: max_lag is now only %d bytes", (int) PG_GETARG_INT64(3)),
-				 errdetail("In mode async, a standby that lacks more WAL does not replace a primary that fails."),
-				 errhint("Give a unit, as in max_lag => pg_size_bytes('64MB'): a number alone means bytes.")));
+	pgraft_warn_of_rules(fcinfo, 0);
 	PG_RETURN_BOOL(is_done);
 }
 

@@ -14,6 +14,9 @@ public sealed class MistakeTests : ProgramTest
         await site.ExpectAsync(2, "mode=async", "config", "set", "standbys=0");
         await site.ExpectAsync(2, "async, sync or strict", "config", "set", "mode=synchronous");
         await site.ExpectAsync(2, "always has a value", "config", "unset", "mode");
+        await site.ExpectAsync(
+            2, "at least twice", "config", "set", "mode=async", "work_mem=6MB", "max_wal_size=16");
+        await site.ExpectAsync(0, "Nothing is set", "config");
         await site.ExpectAsync(0, "mode=sync standbys=auto failover_after=3s", "config");
         await site.ExpectAsync(
             0, "mode=async standbys=2 failover_after=4.5s max_lag=64MB", "config", "set",

@@ -66,7 +66,15 @@ public sealed class ClusterSettingsTests : ServerTest
     public async Task A_value_with_which_no_server_starts_takes_none_down()
     {
         var cluster = await StartAsync();
-        await SetAsync(cluster.Servers[1], "shared_preload_libraries", "pg_stat_statments,pgraft");
+        string library = $"{cluster.Servers[1].DataDirectory}/../pg_stat_statments.so";
+        string installed = await cluster.Servers[1].ScalarAsync<string>(
+            "SELECT setting || '/auto_explain.so' FROM pg_config WHERE name = 'PKGLIBDIR'");
+        await SetAsync(cluster.Servers[1], "restore_command", "pgbackrst %f");
+
+        // The library is there for the trial, and gone at the restart.
+        File.Copy(installed, library);
+        await SetAsync(cluster.Servers[1], "shared_preload_libraries", $"{library},pgraft");
+        File.Delete(library);
 
         Assert.Matches("^stopped: node 2: .*statments", await cluster.RestartAsync(Patience));
         await AnswersAsync(cluster.Servers[1], States, "restart pending,drift,restart pending");
@@ -75,9 +83,8 @@ public sealed class ClusterSettingsTests : ServerTest
             () => cluster.Servers[1].RowsAsync(
                 "SELECT node_id, name, value FROM pgraft.config JOIN pgraft.config_status "
                     + "ON pending_restart = name WHERE problem LIKE '%statments%'"),
-            rows => rows is ["2|shared_preload_libraries|pg_stat_statments,pgraft"]);
+            rows => rows.SequenceEqual([$"2|shared_preload_libraries|{library},pgraft"]));
         Assert.StartsWith("stopped", await cluster.RestartAsync(), StringComparison.Ordinal);
-        await SetAsync(cluster.Servers[1], "restore_command", "pgbackrst %f");
         await Task.WhenAll(cluster.Servers.Servers.Select(s => s.KillAsync()));
         await Task.WhenAll(cluster.Servers.Servers.Select(s => s.StartAsync()));
 
@@ -214,6 +221,50 @@ public sealed class ClusterSettingsTests : ServerTest
         await Poll.UntilAsync("an open port counts", async () => await Record.ExceptionAsync(
             () => server.ExecuteAsync("SELECT pgraft_set_config('work_mem', NULL)"))
             is PostgresException { SqlState: "55000" });
+    }
+
+    [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_change_with_which_the_server_would_not_start_is_refused_as_a_whole()
+    {
+        const string All = "SELECT string_agg(name || '=' || value, ' ') || ' ' "
+            + "|| (SELECT mode FROM pgraft.failover) FROM pgraft.config";
+        var server = (await StartAsync(1)).Servers[1];
+        await SetAsync(server, "min_wal_size", "64MB");
+        await server.ExecuteAsync("ALTER SYSTEM SET superuser_reserved_connections = 2");
+        server.Settings["min_wal_size"] = "2MB";
+        await server.ReloadAsync();
+        (string Settings, string Cause)[] mistakes =
+        [
+            ("""{"work_mem": "5MB", "max_wal_size": 16}""", "at least twice"),
+            ("""{"min_wal_size": null}""", "at least twice"),
+            ("""{"max_connections": 9, "superuser_reserved_connections": 9}""", "less than"),
+            ("""{"pgraft.heartbeat_interval": "9s"}""", "at least 3 times"),
+            ("""{"shared_preload_libraries": "nonesuch,pgraft"}""", "nonesuch"),
+            ("""{"work_mem": "5MB", "port": 1}""", "one server"),
+            ("""{"work_mem": "5MB", "Work_Mem": "6MB"}""", "twice"),
+            ("""{"search_path": ["a"]}""", "an array"), ("[]", "JSON object"),
+        ];
+        foreach (var (settings, cause) in mistakes)
+        {
+            var error = await Assert.ThrowsAsync<PostgresException>(() => server.ExecuteAsync(
+                $"SELECT pgraft_change_config('{settings}', mode => 'async')"));
+            Assert.Equal((settings, "22023"), (settings, error.SqlState));
+            Assert.Contains(cause, error.MessageText + error.Detail, StringComparison.Ordinal);
+        }
+
+        Assert.Equal("min_wal_size=64MB sync", await server.ScalarAsync<string>(All));
+        Assert.Empty(Directory.GetFileSystemEntries($"{server.DataDirectory}/base/pgsql_tmp"));
+
+        // The first of these is valid only with the second.
+        await server.ExecuteAsync("""
+            SELECT pgraft_change_config(mode => 'async', settings => '{"jit": false,
+                "pgraft.heartbeat_interval": "9s", "pgraft.election_timeout": "1min"}')
+            """);
+        Assert.Equal(
+            "jit=off min_wal_size=64MB pgraft.election_timeout=1min "
+                + "pgraft.heartbeat_interval=9s async",
+            await server.ScalarAsync<string>(All));
     }
 
     [Fact]

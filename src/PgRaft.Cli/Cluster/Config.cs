@@ -30,33 +30,39 @@ internal sealed class Config(ClusterAccess cluster, Output output)
     public ExitCode Change((string Name, string? Value)[] changes)
     {
         var rules = Rules.Of(changes);
-        var settings = changes.Where(c => !Rules.Has(c.Name)).ToArray();
+        var settings = new OrderedDictionary<string, string?>();
+        foreach (var (name, value) in changes.Where(c => !Rules.Has(c.Name)))
+        {
+            settings[name.Trim().ToLowerInvariant()] = value;
+        }
+
         using var session = cluster.OpenForOrder();
-        if (settings.Length > 0 && !session.IsTrue("current_setting('is_superuser')::boolean"))
+        if (settings.Count > 0 && !session.IsTrue("current_setting('is_superuser')::boolean"))
         {
             throw new CommandException(
                 ExitCode.Refused, "only a superuser may change the cluster's settings",
                 "Run this on a host whose server is up and hears the leader, or set PGUSER.");
         }
 
+        foreach (var (name, value) in settings.ToArray())
+        {
+            if (value is null && !session.IsTrue("$1 IN (SELECT name FROM pgraft.config)", name))
+            {
+                output.Step("Warning", $"{name} is not set for the cluster");
+                settings.Remove(name);
+            }
+        }
+
+        Apply(session, settings, rules);
         if (rules != Rules.None)
         {
-            rules.Apply(session);
             output.Step("Set", "the rules of failover");
         }
 
         foreach (var (name, value) in settings)
         {
-            if (value is null
-                && !session.IsTrue("lower($1) IN (SELECT name FROM pgraft.config)", name))
-            {
-                output.Step("Warning", $"{name} is not set for the cluster");
-                continue;
-            }
-
-            session.Value($"{session.Schema}.pgraft_set_config($1, $2)", name, value);
             output.Step(value is null ? "Unset" : "Set", name);
-            WarnOfWitnesses(session, name.Trim().ToLowerInvariant());
+            WarnOfWitnesses(session, name);
         }
 
         return Show(session);
@@ -100,6 +106,48 @@ internal sealed class Config(ClusterAccess cluster, Output output)
 
         output.Result(restart, "The restart has finished, and no setting is pending.");
         return ExitCode.Done;
+    }
+
+    // In one call, so that all are changed or none.
+    private static void Apply(
+        Session session, OrderedDictionary<string, string?> settings, Rules rules)
+    {
+        string schema = session.Schema;
+        if (settings.Count == 0)
+        {
+            if (rules != Rules.None)
+            {
+                session.Value(
+                    $"{schema}.pgraft_configure_failover({Rules.Parameters})", rules.Arguments);
+            }
+        }
+        else if (session.IsTrue("to_regproc($1) IS NOT NULL", $"{schema}.pgraft_change_config"))
+        {
+            var json = new JsonObject(settings.Select(
+                s => KeyValuePair.Create(s.Key, (JsonNode?)s.Value)));
+            session.Value(
+                $"{schema}.pgraft_change_config($5::jsonb, {Rules.Parameters})",
+                [.. rules.Arguments, json.ToJsonString()]);
+        }
+        else if (session.IsTrue($"{schema}.pgraft_get_version() = '1.2'"))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "nothing was changed: the server runs release 1.2, which does not try a value first",
+                "Finish the upgrade, or run this on a host that is upgraded and restarted.");
+        }
+        else if (settings.Count == 1 && rules == Rules.None)
+        {
+            var (name, value) = settings.GetAt(0);
+            session.Value($"{schema}.pgraft_set_config($1, $2)", name, value);
+        }
+        else
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "nothing was changed: the extension's version 1.2 takes only one value at a time",
+                "Change them one by one, or finish the upgrade with ALTER EXTENSION pgraft UPDATE.");
+        }
     }
 
     // A command may begin and end with a quoted word.

@@ -10,7 +10,12 @@ namespace PgRaft.Cli.Cluster;
 /// <summary>The arguments of pgraft_configure_failover; null = it stays.</summary>
 internal sealed record Rules(string? Mode, int? Standbys, string? FailoverAfter, long? MaxLagBytes)
 {
+    /// <summary>For the <see cref="Arguments"/>, in SQL.</summary>
+    public const string Parameters = "$1::text, $2::integer, $3::interval, $4::bigint";
+
     public static readonly Rules None = new(null, null, null, null);
+
+    public object?[] Arguments => [Mode, Standbys, FailoverAfter, MaxLagBytes];
 
     public static bool Has(string name) =>
         Plain(name) is "mode" or "standbys" or "failover_after" or "max_lag";
@@ -28,10 +33,6 @@ internal sealed record Rules(string? Mode, int? Standbys, string? FailoverAfter,
         + $"standbys={((bool?)rules["standbys_automatic"] == true ? "auto" : rules["standbys"])} "
         + $"failover_after={rules["failover_after_seconds"]}s "
         + $"max_lag={Size.Exactly((long)rules["max_lag_bytes"]!)}";
-
-    public void Apply(Session session) => session.Value(
-        $"{session.Schema}.pgraft_configure_failover($1, $2::integer, $3::interval, $4::bigint)",
-        Mode, Standbys, FailoverAfter, MaxLagBytes);
 
     private static string Plain(string name) =>
         name.Trim().ToLowerInvariant().Replace('-', '_').Replace("pgraft.", "");

@@ -7,6 +7,7 @@ using Npgsql;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Setup;
 
@@ -15,20 +16,6 @@ internal sealed record Enrollment(
     string? AuthorityKey, byte[] Hba, Dictionary<string, string> Settings)
 {
     public const string FileName = "enrollment.json";
-
-    // Beginnings of the names of settings that say where, what or whose standby a server is.
-    private static readonly string[] HostSettings =
-    [
-        "data_directory", "hba_file", "ident_file", "external_pid_file", "port", "listen_addresses",
-        "unix_socket_", "cluster_name", "stats_temp_directory", "log_directory", "ssl", "primary_",
-        "synchronous_standby_names", "recovery_target", "recovery_min_apply_delay", "pgraft.",
-    ];
-
-    private static readonly string[] CommonSettings =
-    [
-        "pgraft.election_timeout", "pgraft.heartbeat_interval", "pgraft.request_timeout",
-        "pgraft.metrics_enabled", "pgraft.metrics_port",
-    ];
 
     // A replaced database may have left other values, with which commits or the archive are lost.
     private static readonly Dictionary<string, string> SafeDefaults = new()
@@ -43,8 +30,7 @@ internal sealed record Enrollment(
         ["synchronous_commit"] = "on",
     };
 
-    public static bool IsOfOneHost(string setting) => !CommonSettings.Contains(setting)
-        && HostSettings.Any(start => setting.StartsWith(start, StringComparison.Ordinal));
+    public static bool IsOfOneHost(string setting) => SettingScopes.IsOfOneHost(setting);
 
     public static Enrollment Fetch(Endpoint member, JoinToken token)
     {

@@ -7,6 +7,16 @@ using PgRaft.Core.Failover;
 
 namespace PgRaft.Server.Database;
 
+/// <summary>New rules of failover; null = that one stays.</summary>
+internal sealed record RuleChanges(
+    SyncMode? Mode, int? Standbys, int? FailoverAfterMs, long? MaxLagBytes)
+{
+    public static readonly RuleChanges None = new(null, null, null, null);
+
+    public LeaderOrder OrderOf(OperatorOrders orders) =>
+        orders.Configure(Mode, Standbys, FailoverAfterMs, MaxLagBytes);
+}
+
 /// <param name="leader">This node's.</param>
 /// <param name="caller">Who orders, for the history.</param>
 internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
@@ -79,47 +89,33 @@ internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
 
     /// <summary>Changes what commits wait for, and when a silent primary is replaced. Returns when
     /// strict mode is in force.</summary>
-    public async Task ConfigureAsync(
-        SyncMode? mode, int? needed, int? failoverAfterMs, long? maxLagBytes,
-        CancellationToken token)
+    public Task ConfigureAsync(RuleChanges rules, CancellationToken token)
     {
         var state = leader.RequireManaged();
-        var order = Check(state, o => o.Configure(mode, needed, failoverAfterMs, maxLagBytes));
-        var permits = leader.Use((machine, _) => machine.Permits);
-        try
-        {
-            if (Permits.LengthMs(order.Proposal!) < Permits.LengthMs(state))
-            {
-                permits.LimitMs = Permits.LengthMs(order.Proposal!);
+        return ChangeRulesAsync(state, Check(state, rules.OrderOf), token);
+    }
 
-                // Until the last longer one has ended.
-                await Task.Delay(Permits.LengthMs(state), token).ConfigureAwait(false);
-            }
-
-            await ProposeAsync(state, order).ConfigureAwait(false);
-        }
-        finally
-        {
-            permits.LimitMs = Permits.LongestMs;
-        }
-
-        while (order.Proposal!.Mode == SyncMode.Strict
-            && !Check(leader.RequireManaged(), o => o.IsModeInForce))
-        {
-            await Task.Delay(CheckMs, token).ConfigureAwait(false); // between two checks
-        }
+    /// <summary>Changes nothing, and refuses what could not be changed.</summary>
+    public (long Revision, ClusterSettings Wanted) PlanConfig(
+        SettingChange[] changes, RuleChanges? rules)
+    {
+        var state = leader.RequireManaged();
+        _ = Check(state, o => rules?.OrderOf(o));
+        return Check(state, o => o.PlanConfig(changes));
     }
 
     /// <summary>Returns when each server that is up has compared its settings.</summary>
-    public async Task SetConfigAsync(string name, string? value, CancellationToken token)
+    public async Task SetConfigAsync(
+        SettingChange[] changes, long triedRevision, RuleChanges? rules, CancellationToken token)
     {
-        // Throws for a bad setting now, and not only after the wait for the members' reports.
-        _ = leader.RequireManaged().Settings.With(name, value);
-        var (state, order) = await OnceHeardAsync(o => o.SetConfig(name, value), token)
+        var (state, order) = await OnceHeardAsync(
+            o => o.SetConfig(changes, triedRevision, rules?.OrderOf(o) ?? default), token)
             .ConfigureAwait(false);
         if (order.Proposal is not null)
         {
-            await ProposeAsync(state, order).ConfigureAwait(false);
+            await (rules is null
+                ? ProposeAsync(state, order)
+                : ChangeRulesAsync(state, order, token)).ConfigureAwait(false);
         }
 
         while (leader.RequireManaged() is var now
@@ -149,6 +145,34 @@ internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
     private static PgraftException Overtaken() => new(
         StatusCode.NotDone, "another change replaced this one", null,
         "Look at pgraft.cluster, and try again.");
+
+    private async Task ChangeRulesAsync(
+        FailoverState state, LeaderOrder order, CancellationToken token)
+    {
+        var permits = leader.Use((machine, _) => machine.Permits);
+        try
+        {
+            if (Permits.LengthMs(order.Proposal!) < Permits.LengthMs(state))
+            {
+                permits.LimitMs = Permits.LengthMs(order.Proposal!);
+
+                // Until the last longer one has ended.
+                await Task.Delay(Permits.LengthMs(state), token).ConfigureAwait(false);
+            }
+
+            await ProposeAsync(state, order).ConfigureAwait(false);
+        }
+        finally
+        {
+            permits.LimitMs = Permits.LongestMs;
+        }
+
+        while (order.Proposal!.Mode == SyncMode.Strict
+            && !Check(leader.RequireManaged(), o => o.IsModeInForce))
+        {
+            await Task.Delay(CheckMs, token).ConfigureAwait(false); // between two checks
+        }
+    }
 
     private async Task ProposeAsync(FailoverState before, LeaderOrder order)
     {

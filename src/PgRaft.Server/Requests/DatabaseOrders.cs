@@ -53,14 +53,13 @@ internal sealed class DatabaseOrders(
         });
     }
 
-    public ValueTask ConfigureAsync(RequestContext context, ResponseBuilder response)
+    /// <summary>The four arguments of pgraft_configure_failover.</summary>
+    public static RuleChanges ReadRules(ref ValueReader arguments)
     {
-        var arguments = ArgumentsOf(context, 4);
         var mode = ModeOf(arguments.ReadNullableText());
         int? needed = arguments.ReadNullableInt32();
         long? afterMs = arguments.ReadNullableInt64();
         long? maxLag = arguments.ReadNullableInt64();
-        string? role = RoleOf(context, 4, ref arguments);
         CheckRange("the number of standbys", needed, 0, MostStandbys);
         CheckRange("max_lag in bytes", maxLag, 0, long.MaxValue);
         if (afterMs is < LeastFailoverMs or > MostFailoverMs)
@@ -72,9 +71,16 @@ internal sealed class DatabaseOrders(
                 null, "Give a unit, as in '1500 ms': a number alone means seconds.");
         }
 
-        return OrderAsync(context, response, role, async orders =>
+        return new(mode, needed, (int?)afterMs, maxLag);
+    }
+
+    public ValueTask ConfigureAsync(RequestContext context, ResponseBuilder response)
+    {
+        var arguments = ArgumentsOf(context, 4);
+        var rules = ReadRules(ref arguments);
+        return OrderAsync(context, response, RoleOf(context, 4, ref arguments), async orders =>
         {
-            if (needed == 0 && node.DataVersion < DataVersions.WithFailoverSections)
+            if (rules.Standbys == 0 && node.DataVersion < DataVersions.WithFailoverSections)
             {
                 throw new PgraftException(
                     StatusCode.WrongState, "the number of standbys cannot follow the members yet",
@@ -82,8 +88,7 @@ internal sealed class DatabaseOrders(
                     "Finish the upgrade, or give a number.");
             }
 
-            await orders.ConfigureAsync(mode, needed, (int?)afterMs, maxLag, context.Token)
-                .ConfigureAwait(false);
+            await orders.ConfigureAsync(rules, context.Token).ConfigureAwait(false);
             response.Rows(1).Bool(true);
         });
     }

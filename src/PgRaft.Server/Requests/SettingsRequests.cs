@@ -11,16 +11,48 @@ namespace PgRaft.Server.Requests;
 internal sealed class SettingsRequests(
     IRaftNode node, DatabaseLeader leader, DatabaseOrders orders, LeaderRouter router)
 {
+    // The revision, four rules and the caller; each change adds a name and a value.
+    private const int FixedArguments = 6;
+    private const int MostChanges = 2 * byte.MaxValue;
+
+    // Release 1.2 sends a name, a value that no server has tried, and the caller.
+    private const int UntriedArguments = 3;
+    private const string UntriedRelease = "1.2";
+
+    /// <summary>Without a revision it changes nothing, and answers with the present revision and
+    /// the settings as they would be.</summary>
     public ValueTask SetAsync(RequestContext context, ResponseBuilder response)
     {
-        var arguments = context.Arguments(3);
-        string name = arguments.ReadNullableText() ?? "";
-        var (value, role) = (arguments.ReadNullableText(), arguments.ReadNullableText());
+        RequireTrials(context);
+        var changes = new SettingChange[
+            Math.Clamp((context.Header.ValueCount - (long)FixedArguments) / 2, 0, MostChanges)];
+        var arguments = context.Arguments(FixedArguments + (2 * changes.Length));
+        long? triedRevision = arguments.ReadNullableInt64();
+        var given = DatabaseOrders.ReadRules(ref arguments);
+        var rules = given == RuleChanges.None ? null : given;
+        for (int i = 0; i < changes.Length; i++)
+        {
+            changes[i] = new(arguments.ReadNullableText() ?? "", arguments.ReadNullableText());
+        }
+
+        string? role = arguments.ReadNullableText();
         arguments.End();
-        return OrderAsync(context, response, role, o =>
+        return OrderAsync(context, response, role, async o =>
         {
             SettingsFile.RequireAuthentication(node);
-            return o.SetConfigAsync(name, value, context.Token);
+            if (triedRevision is { } tried)
+            {
+                await o.SetConfigAsync(changes, tried, rules, context.Token).ConfigureAwait(false);
+                response.Rows(1).Bool(true);
+                return;
+            }
+
+            var (revision, wanted) = o.PlanConfig(changes, rules);
+            response.Rows(3);
+            foreach (var (name, value) in wanted.All.DefaultIfEmpty())
+            {
+                response.Int64(revision).Text(name).Text(value);
+            }
         });
     }
 
@@ -29,8 +61,11 @@ internal sealed class SettingsRequests(
         var arguments = context.Arguments(2);
         var (isPendingOnly, role) = (arguments.ReadBool(), arguments.ReadNullableText());
         arguments.End();
-        return OrderAsync(
-            context, response, role, o => o.BeginRestartAsync(!isPendingOnly, context.Token));
+        return OrderAsync(context, response, role, async o =>
+        {
+            await o.BeginRestartAsync(!isPendingOnly, context.Token).ConfigureAwait(false);
+            response.Rows(1).Bool(true);
+        });
     }
 
     public ValueTask GetAsync(RequestContext context, ResponseBuilder response) =>
@@ -75,6 +110,24 @@ internal sealed class SettingsRequests(
             response.Rows(2).Text(name).Text(reason);
         });
 
+    private void RequireTrials(RequestContext context)
+    {
+        int oldId = context.Header.ValueCount == UntriedArguments ? context.SenderId
+            : node.GetFacts().Peers.Any(
+                p => p.Address.NodeId == node.LeaderId && p.Version == UntriedRelease)
+                ? node.LeaderId
+            : 0;
+        if (oldId != 0)
+        {
+            throw new PgraftException(
+                StatusCode.WrongState,
+                $"no setting was changed, because node {oldId} runs release {UntriedRelease}",
+                "That release cannot try whether a server starts with a value.",
+                "Finish the upgrade. Or ask an upgraded server, while an upgraded member is the "
+                    + "Raft leader: see pgraft_transfer_leadership().");
+        }
+    }
+
     private ValueTask OrderAsync(
         RequestContext context, ResponseBuilder response, string? role,
         Func<DatabaseOperator, Task> order)
@@ -84,7 +137,6 @@ internal sealed class SettingsRequests(
         {
             leader.RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
             await order(o).ConfigureAwait(false);
-            response.Rows(1).Bool(true);
         });
     }
 

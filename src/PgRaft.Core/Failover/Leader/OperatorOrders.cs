@@ -123,15 +123,39 @@ public readonly struct OperatorOrders(
         return LeaderOrder.Propose(state, next, Requested);
     }
 
-    /// <summary>Changes a setting of all servers; null removes it.</summary>
-    /// <returns>No proposal if that is so already.</returns>
-    public LeaderOrder SetConfig(string name, string? value)
+    /// <summary>What a server has to try before <see cref="SetConfig"/>: the settings as they would
+    /// be after these changes, and the revision that they are made from.</summary>
+    public (long Revision, ClusterSettings Wanted) PlanConfig(
+        IReadOnlyList<SettingChange> changes) =>
+        (state.Settings.Revision, state.Settings.With(changes));
+
+    /// <summary>Changes settings of all servers, in one proposal.</summary>
+    /// <param name="changes">All are made, or none.</param>
+    /// <param name="triedRevision">From <see cref="PlanConfig"/>.</param>
+    /// <param name="rules">An order of <see cref="Configure"/> that is made with them.</param>
+    /// <returns>No proposal if all is so already.</returns>
+    public LeaderOrder SetConfig(
+        IReadOnlyList<SettingChange> changes, long triedRevision, LeaderOrder rules = default)
     {
-        var settings = state.Settings.With(name, value);
+        var before = state.Settings;
+        var settings = before.With(changes);
         RequireSteady();
-        return ReferenceEquals(settings, state.Settings) ? default : LeaderOrder.Propose(
-            state, state with { Settings = settings },
-            $"{name} is {(value is null ? "no longer set" : "set")} for the cluster");
+        if (ReferenceEquals(settings, before))
+        {
+            return rules;
+        }
+
+        var names = changes
+            .Where(c => before.All.FirstOrDefault(s => s.Name == c.Name).Value != c.Value)
+            .Select(c => $"{c.Name} is {(c.Value is null ? "no longer set" : "set")}");
+        return triedRevision == before.Revision
+            ? LeaderOrder.Propose(
+                state, (rules.Proposal ?? state) with { Settings = settings },
+                $"{string.Join(", ", names)} for the cluster")
+            : throw new PgraftException(
+                StatusCode.WrongState,
+                "no setting was changed, because another change came during the trial start",
+                "No server has tried the two together.", "Run the command again.");
     }
 
     /// <summary>Each server's settings; null = it is silent, or takes no part.</summary>

@@ -1,5 +1,5 @@
 // The settings of PostgreSQL that all servers are to have, and which of them may be among these.
-// Whether a value is valid only a server can say (cluster_settings.c).
+// Whether a value is valid only a server can say (trial_start.c).
 // Threading: immutable. Failure: PgraftException that says why a change is refused.
 using System.Text;
 
@@ -7,6 +7,9 @@ namespace PgRaft.Core.Failover;
 
 /// <summary>A name in lower case, and a value as postgresql.conf would have it.</summary>
 public readonly record struct ClusterSetting(string Name, string Value);
+
+/// <summary>A name in lower case, and its new value; null removes the setting.</summary>
+public readonly record struct SettingChange(string Name, string? Value);
 
 /// <param name="Revision">How often they have changed.</param>
 /// <param name="All">By name.</param>
@@ -28,32 +31,6 @@ public sealed record ClusterSettings(long Revision, IReadOnlyList<ClusterSetting
         "max_locks_per_transaction",
     ];
 
-    private static readonly string[] OfPgraft =
-    [
-        "election_timeout", "heartbeat_interval", "request_timeout", "snapshot_interval",
-        "max_log_entries", "batch_size", "max_batch_delay", "compaction_threshold",
-        "max_value_size", "metrics_enabled", "metrics_port", "metrics_address",
-        "role_change_command", "clone_command", "read_consistency",
-    ];
-
-    // A star stands for any end.
-    private static readonly (string Names, string Reason)[] Refused =
-    [
-        (
-            "data_directory config_file hba_file ident_file external_pid_file port "
-                + "listen_addresses unix_socket_* log_directory ssl* recovery_target* "
-                + "recovery_min_apply_delay promote_trigger_file pgraft*",
-            "It belongs to one server, or names its files."),
-        (
-            "primary_* synchronous_standby_names hot_standby restart_after_crash wal_log_hints "
-                + "wal_retrieve_retry_interval wal_keep_size include*",
-            "pgraft sets it, or needs it as it is."),
-        (
-            "session_preload_libraries local_preload_libraries dynamic_library_path "
-                + "pre_auth_delay post_auth_delay recovery_end_command log_file_mode",
-            "A mistake in it would stop all servers, or refuse all logins."),
-    ];
-
     /// <summary>Whether a server may write it to its files, whoever has replicated it.</summary>
     public static bool IsAllowed(ClusterSetting setting) =>
         WhyNot(setting.Name, setting.Value) is null;
@@ -62,25 +39,30 @@ public sealed record ClusterSettings(long Revision, IReadOnlyList<ClusterSetting
     public static bool ListsPgraft(string libraries) => libraries.Split(',').Any(
         library => Path.GetFileNameWithoutExtension(library.Trim(' ', '"')) == "pgraft");
 
-    /// <summary>With another value; null = without the setting. The same object if that is so.
+    /// <summary>With all of these changes, as one revision. The same object if they change nothing.
     /// </summary>
-    public ClusterSettings With(string name, string? value)
+    public ClusterSettings With(IReadOnlyList<SettingChange> changes)
     {
-        if (All.FirstOrDefault(s => s.Name == name).Value == value)
+        var values = All.ToDictionary(s => s.Name, string? (s) => s.Value);
+        foreach (var (name, value) in changes)
+        {
+            string? reason = changes.Count(c => c.Name == name) > 1 ? "It is given twice."
+                : values.GetValueOrDefault(name) == value ? null
+                : WhyNot(name, value);
+            values[name] = reason is null ? value : throw new PgraftException(
+                StatusCode.BadArgument,
+                $"\"{Words.OneLine(name, MostNameBytes)}\" was not changed for the cluster", reason,
+                "No other setting was changed either. See cluster-settings.md.");
+        }
+
+        var all = values.Where(s => s.Value is not null)
+            .Select(s => new ClusterSetting(s.Key, s.Value!))
+            .OrderBy(s => s.Name, StringComparer.Ordinal).ToArray();
+        if (all.SequenceEqual(All))
         {
             return this;
         }
 
-        if (WhyNot(name, value) is { } reason)
-        {
-            throw new PgraftException(
-                StatusCode.BadArgument,
-                $"\"{Words.OneLine(name, MostNameBytes)}\" was not changed for the cluster", reason,
-                "See cluster-settings.md.");
-        }
-
-        var all = All.Where(s => s.Name != name).Concat(value is null ? [] : [new(name, value)])
-            .OrderBy(s => s.Name, StringComparer.Ordinal).ToArray();
         return all.Length <= byte.MaxValue
             && all.Sum(s => s.Name.Length + Encoding.UTF8.GetByteCount(s.Value)) <= MostBytes
             ? new(Revision + 1, all)
@@ -97,13 +79,13 @@ public sealed record ClusterSettings(long Revision, IReadOnlyList<ClusterSetting
         : value is null
             ? Limits.Contains(name) ? "It must be the same on all servers: give it a value." : null
         : value.Any(char.IsControl) ? "Its value has a line break or another control character."
-        : OfPgraft.Any(own => name == $"pgraft.{own}") ? null
-        : Refused.FirstOrDefault(r => r.Names.Split(' ').Any(n => Matches(n, name))).Reason
-            ?? WhyNotValue(name, value);
-
-    private static bool Matches(string pattern, string name) => pattern is [.. var start, '*']
-        ? name.StartsWith(start, StringComparison.Ordinal)
-        : name == pattern;
+        : SettingScopes.Of(name) switch
+        {
+            SettingScope.Host => "It belongs to one server, or names its files.",
+            SettingScope.Role or SettingScope.Required => "pgraft sets it, or needs it as it is.",
+            SettingScope.Risky => "A mistake in it would stop all servers, or refuse all logins.",
+            _ => WhyNotValue(name, value),
+        };
 
     private static string? WhyNotValue(string name, string value) => name switch
     {
