@@ -108,25 +108,28 @@ public sealed class BadStandbyTests : ServerTest
     }
 
     [Fact]
-    public async Task One_with_lower_limits_than_the_primary_is_never_promoted()
+    public async Task Those_with_lower_limits_than_the_primary_restart_and_can_replace_it()
     {
         var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
-        primary.Settings["max_locks_per_transaction"] = "200";
+        await primary.ExecuteAsync("ALTER SYSTEM SET max_locks_per_transaction = 200");
         await primary.RestartAsync();
-        await NoteAsync(primary, 2, "lower than the primary's");
-        await NoteAsync(primary, 3, "lower than the primary's");
+        foreach (var standby in (TestServer[])[cluster.Servers[2], cluster.Servers[3]])
+        {
+            await Poll.UntilAsync(
+                "it has the limit",
+                () => standby.ScalarAsync<string>("SHOW max_locks_per_transaction"),
+                limit => limit == "200", TimeSpan.FromSeconds(120));
+        }
+
+        await cluster.FollowedAsync(primary);
         await primary.ExecuteAsync("SELECT pgraft_maintenance(NULL)");
 
         await primary.KillAsync();
 
-        await Poll.UntilAsync(
-            "the primary is missed, and not replaced",
-            () => cluster.Servers[2].ScalarAsync<bool>(
-                "SELECT state = 'no primary' AND reason LIKE '%no reachable standby%' "
-                    + "FROM pgraft.database"));
+        Assert.NotSame(primary, await cluster.PrimaryAsync());
     }
 
     [Fact]

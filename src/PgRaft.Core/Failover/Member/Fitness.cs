@@ -38,7 +38,7 @@ internal sealed class Fitness
 
         return server.HasLowLimits
                 ? "it cannot replay the primary's WAL: max_connections or a similar limit is lower "
-                    + "than the primary's; raise it and restart"
+                    + "than the primary's, and takes a restart to raise"
             : server.HasSettingsError
                 ? "PostgreSQL ignores its reloads, because a configuration file has an error; see "
                     + "pg_file_settings there"

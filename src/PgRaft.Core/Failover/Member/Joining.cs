@@ -113,7 +113,7 @@ internal sealed class Joining(Roles roles, Draining draining)
             return null;
         }
 
-        var move = turn.Answer.MayRestartForRejoin
+        var move = turn.Answer.MayRestartForRejoin || StandbyRestart.IsUrgent(turn)
             ? Restart(turn, JoinKind.Follow)
             : new Move(MemberPhase.Joining)
             {

@@ -19,6 +19,8 @@ internal sealed class StandbySteps(int selfId, MemberKind kind, Roles roles, Dra
 
     public Move Step(in Turn turn, MemberStep step, string? zone) => step switch
     {
+        MemberStep.Wait when StandbyRestart.IsUrgent(turn)
+            && _joining.RestartForSettings(turn, selfId) is { } restart => restart,
         MemberStep.Wait => Wait(turn),
         MemberStep.Follow or MemberStep.KeepFollowing
             when _joining.RestartForSettings(turn, selfId) is { } restart => restart,

@@ -13,8 +13,13 @@ internal static class StandbyRestart
     /// <summary>Its limits are too low for this primary, or it was not promoted after all.
     /// </summary>
     public static bool IsNeeded(in Turn turn) =>
-        turn.Server.Settings is { Problem: null, Revision: > 0 } own
+        turn.Server.Settings is { Problem: null } own
         && (own.Has(SettingsMarks.NoReads)
             ? turn.State.Restart is not { IsRunning: true, FormerPrimary: 0 }
             : turn.Server.HasLowLimits);
+
+    /// <summary>Whether it restarts without the leader's approval. If the primary is lost before
+    /// any standby has its limits, none could be spared, and none could be promoted.</summary>
+    public static bool IsUrgent(in Turn turn) =>
+        turn.Server is { HasLowLimits: true, IsReceiving: false };
 }

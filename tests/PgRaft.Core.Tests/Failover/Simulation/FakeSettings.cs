@@ -24,6 +24,9 @@ internal sealed class FakeSettings
 
     public bool IsTooLow => Running < _replayed && !_hasNoReads;
 
+    /// <summary>As ALTER SYSTEM, while the server is down.</summary>
+    public void SetOwn(int limit) => _next = limit;
+
     public void OnStart(bool isStandby)
     {
         Starts++;
