@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			19u
+#define PGRAFT_ABI_VERSION			20u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -374,6 +374,8 @@ typedef struct PgraftDatabase
 	int64_t		settings_marks; /* PgraftSettingsMark */
 	char		pending_settings[PGRAFT_ERROR_TEXT_BYTES];	/* their names */
 	char		settings_problem[PGRAFT_ERROR_TEXT_BYTES];
+	int64_t		has_lost_settings;	/* 0 or 1: pgraft's own have vanished from the
+									 * files, and the server keeps their values */
 } PgraftDatabase;
 
 /*

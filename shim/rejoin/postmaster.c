@@ -137,7 +137,8 @@ pgraft_settings_allow_start(void)
 {
 	PgraftProgram check = {.name = "postgres", .output = makeStringInfo(), .must_finish = true};
 
-	check.arguments = lappend(pgraft_own_arguments(), "-Cport");
+	/* PostgreSQL knows pgraft's setting only if the files still have it. */
+	check.arguments = lappend(pgraft_own_arguments(), pgraft_manage_replication ? "-Cpgraft.manage_replication" : "-Cport");
 	is_kept = !pgraft_run_program(&check) || !load_hba();
 	return !is_kept;
 }

@@ -216,6 +216,11 @@ pgraft_apply_settings(const PgraftOrder *order)
 	revision = order->epoch;
 	marks = order->needed ? PGRAFT_SETTINGS_FOR_PROMOTION : 0;
 	problem[0] = '\0';
+	if (pgraft_has_lost_settings())
+	{
+		strlcpy(problem, "its configuration has lost pgraft's settings; see \"pgraft check\"", sizeof(problem));
+		return;
+	}
 	if (pgraft_has_settings_error() ||
 		!pgraft_parse_settings(psprintf("%s/" PG_AUTOCONF_FILENAME, DataDir), false, &changes.present) ||
 		(revision != 0 && !pgraft_parse_settings(pgraft_marker_path(PGRAFT_MARKER_SETTINGS), true, &changes.wanted)))

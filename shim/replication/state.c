@@ -191,6 +191,7 @@ pgraft_look_at_database(RecoveryState state, PgraftDatabase *seen)
 	seen->port = pgraft_replication_port();
 	seen->server_version = pgraft_server_version();
 	seen->has_settings_error = pgraft_has_settings_error();
+	seen->has_lost_settings = pgraft_has_lost_settings();
 	seen->has_pending_restart = pgraft_has_pending_restart();
 	seen->started_unix_ms = pgraft_unix_us(PgStartTime) / 1000;
 	seen->crashes = pgraft_count_crashes();

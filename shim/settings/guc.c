@@ -90,7 +90,7 @@ define_int(const char *name, const char *description, int *variable, int min, in
 	char	   *given = value_given(name);
 
 	DefineCustomIntVariable(name, description, NULL, variable, *variable, min, max,
-							context, flags, NULL, NULL, NULL);
+							context, flags, pgraft_keep_int, NULL, NULL);
 	refuse_bad_value(name, given);
 }
 
@@ -101,18 +101,17 @@ define_string(const char *name, const char *description, char **variable,
 	char	   *given = value_given(name);
 
 	DefineCustomStringVariable(name, description, NULL, variable, *variable,
-							   context, 0, check, NULL, NULL);
+							   context, 0, check != NULL ? check : pgraft_keep_string, NULL, NULL);
 	refuse_bad_value(name, given);
 }
 
 static void
-define_bool(const char *name, const char *description, bool *variable,
-			GucContext context, GucBoolCheckHook check)
+define_bool(const char *name, const char *description, bool *variable, GucContext context)
 {
 	char	   *given = value_given(name);
 
 	DefineCustomBoolVariable(name, description, NULL, variable, *variable,
-							 context, 0, check, NULL, NULL);
+							 context, 0, pgraft_keep_bool, NULL, NULL);
 	refuse_bad_value(name, given);
 }
 
@@ -123,7 +122,7 @@ define_enum(const char *name, const char *description, int *variable,
 	char	   *given = value_given(name);
 
 	DefineCustomEnumVariable(name, description, NULL, variable, *variable, values,
-							 context, 0, NULL, NULL, NULL);
+							 context, 0, pgraft_keep_int, NULL, NULL);
 	refuse_bad_value(name, given);
 }
 
@@ -201,7 +200,7 @@ define_metrics(void)
 {
 	define_bool("pgraft.metrics_enabled",
 				"Serve metrics over HTTP.",
-				&metrics_enabled, PGC_SIGHUP, NULL);
+				&metrics_enabled, PGC_SIGHUP);
 	define_int("pgraft.metrics_port",
 			   "TCP port of the metrics.",
 			   &metrics_port, 1, 65535, PGC_SIGHUP, 0);
@@ -235,13 +234,13 @@ define_security(void)
 				&authenticate_members, modes, PGC_SIGHUP);
 	define_bool("pgraft.auth_enabled",
 				"Peers must prove that they know the cluster secret.",
-				&pgraft_auth_enabled, PGC_POSTMASTER, NULL);
+				&pgraft_auth_enabled, PGC_POSTMASTER);
 	define_string("pgraft.cluster_secret_file",
 				  "File that holds the cluster secret; only its owner may have access.",
 				  &pgraft_cluster_secret_file, PGC_POSTMASTER, pgraft_check_private_file);
 	define_bool("pgraft.tls_enabled",
 				"Mutual TLS between peers.",
-				&pgraft_tls_enabled, PGC_POSTMASTER, NULL);
+				&pgraft_tls_enabled, PGC_POSTMASTER);
 	define_string("pgraft.tls_cert_file", "Certificate of this node.",
 				  &pgraft_tls_cert_file, PGC_SIGHUP, pgraft_check_public_file);
 	define_string("pgraft.tls_key_file", "Private key of this node.",
@@ -257,7 +256,7 @@ define_replication(GucStringAssignHook assign_role)
 {
 	define_bool("pgraft.manage_replication",
 				"Keep the database available: appoint its primary, and make the others follow.",
-				&pgraft_manage_replication, PGC_SIGHUP, NULL);
+				&pgraft_manage_replication, PGC_SIGHUP);
 	DefineCustomStringVariable("pgraft.replication_address",
 							   "Address (host:port) at which standbys reach this server; empty means pgraft.address and port.",
 							   NULL, &shown_address, "", PGC_SIGHUP, 0,
@@ -277,11 +276,11 @@ define_replication(GucStringAssignHook assign_role)
 	DefineCustomStringVariable("pgraft.role_change_command",
 							   "Shell command that runs when this server's role changes; %r is primary, standby or fenced.",
 							   NULL, &pgraft_role_change_command, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY,
-							   NULL, NULL, NULL);
+							   pgraft_keep_string, NULL, NULL);
 	DefineCustomStringVariable("pgraft.clone_command",
 							   "Shell command that restores a base backup into %p, in place of pg_basebackup.",
 							   NULL, &pgraft_clone_command, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY,
-							   NULL, NULL, NULL);
+							   pgraft_keep_string, NULL, NULL);
 	define_string("pgraft.shared_settings",
 				  "Names of the settings that this server has from the cluster; set by pgraft.",
 				  &shared_settings, PGC_SIGHUP, NULL);

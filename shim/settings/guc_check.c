@@ -137,7 +137,7 @@ pgraft_check_address(char **newval, void **extra, GucSource source)
 bool
 pgraft_check_bind_address(char **newval, void **extra, GucSource source)
 {
-	return is_wildcard(*newval) || pgraft_check_address(newval, extra, source);
+	return pgraft_may_take(source) && (is_wildcard(*newval) || pgraft_check_address(newval, extra, source));
 }
 
 /* As above; empty stands for pgraft.address. */
@@ -226,13 +226,13 @@ is_usable_file(const char *path, bool has_secret)
 bool
 pgraft_check_private_file(char **newval, void **extra, GucSource source)
 {
-	return is_usable_file(*newval, true);
+	return pgraft_may_take(source) && is_usable_file(*newval, true);
 }
 
 bool
 pgraft_check_public_file(char **newval, void **extra, GucSource source)
 {
-	return is_usable_file(*newval, false);
+	return pgraft_may_take(source) && is_usable_file(*newval, false);
 }
 
 static void

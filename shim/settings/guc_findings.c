@@ -310,6 +310,17 @@ check_pending_restart(FindingList *list)
 	}
 }
 
+static void
+report_lost_settings(FindingList *list)
+{
+	add(list, (PgraftFinding) {
+		.subject = "pgraft.manage_replication",
+		.severity = "critical",
+		.text = "pgraft's settings have vanished from the configuration: the server keeps their values, but would restart without them",
+		.advice = PGRAFT_LOST_ADVICE
+	});
+}
+
 /*
  * The findings, in the current memory context; *count of them.
  */
@@ -329,7 +340,10 @@ pgraft_judge_settings(int32 *count)
 				  PGRAFT_ADDRESS_ADVICE);
 	check_password(&list);
 	check_overridden(&list);
-	check_pending_restart(&list);
+	if (pgraft_has_lost_settings())
+		report_lost_settings(&list);
+	else
+		check_pending_restart(&list);
 	*count = list.count;
 	return list.rows;
 }

@@ -315,6 +315,8 @@ pgraft_check_replication_conninfo(char **newval, void **extra, GucSource source)
 	const char *problem;
 	bool		is_taken;
 
+	if (!pgraft_may_take(source))
+		return false;
 	initStringInfo(&clean);
 	initStringInfo(&masked);
 	problem = clean_conninfo(*newval, &clean, &masked);
@@ -346,6 +348,8 @@ pgraft_check_replication_address(char **newval, void **extra, GucSource source)
 	const char *problem;
 	bool		is_taken;
 
+	if (!pgraft_may_take(source))
+		return false;
 	initStringInfo(&clean);
 	initStringInfo(&host);
 	problem = clean_address(*newval, &clean, &host, &port);
@@ -385,6 +389,8 @@ pgraft_check_zone(char **newval, void **extra, GucSource source)
 	size_t		length = strlen(name);
 	bool		is_plain = true;
 
+	if (!pgraft_may_take(source))
+		return false;
 	while (length > 0 && strchr(WHITE_SPACE, name[length - 1]) != NULL)
 		length--;
 	for (size_t i = 0; i < length; i++)

@@ -110,6 +110,16 @@ pgraft_make_printable(char *text)
 	return text;
 }
 
+/* ---- lost_settings.c: check hooks that keep a value which has vanished ---- */
+
+#define PGRAFT_LOST_ADVICE "Put back what is missing, usually the line include 'pgraft.conf' at the end of postgresql.conf, and reload. Do not restart before that. To switch management off, set \"pgraft.manage_replication\" to off."
+
+extern bool pgraft_has_lost_settings(void);
+extern bool pgraft_may_take(GucSource source);
+extern bool pgraft_keep_bool(bool *newval, void **extra, GucSource source);
+extern bool pgraft_keep_int(int *newval, void **extra, GucSource source);
+extern bool pgraft_keep_string(char **newval, void **extra, GucSource source);
+
 /* ---- log_mask.c ---- */
 
 extern void pgraft_mask_log(void);

@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 19;
+    public const uint Version = 20;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -150,6 +150,7 @@ internal unsafe struct PgraftDatabase
     public long SettingsMarks;
     public fixed byte PendingSettings[Abi.ErrorTextBytes];
     public fixed byte SettingsProblem[Abi.ErrorTextBytes];
+    public long HasLostSettings;
 }
 
 [StructLayout(LayoutKind.Sequential)]

@@ -216,6 +216,7 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             IsRecovered = seen->IsRecovered != 0,
             Unarchived = seen->Unarchived,
             HasSettingsError = seen->HasSettingsError != 0,
+            HasLostSettings = seen->HasLostSettings != 0,
             HasLowLimits = seen->HasLowLimits != 0,
             Slots = new SlotCount(
                 seen->Slots, Math.Max(seen->MissingSlots, 0), IsUntold: seen->MissingSlots < 0),

@@ -268,6 +268,39 @@ public sealed class ClusterSettingsTests : ServerTest
     }
 
     [Fact]
+    [Trait("Category", "versions")]
+    public async Task A_primary_whose_settings_vanish_keeps_them_and_hands_over()
+    {
+        const string Finding = "SELECT coalesce(max(finding), '') FROM pgraft.settings_check "
+            + "WHERE severity = 'critical' AND name = 'pgraft.manage_replication'";
+        var cluster = await StartAsync();
+        var (first, other) = (cluster.Servers[1], cluster.Servers[2]);
+        string file = await first.ScalarAsync<string>(
+            "SELECT sourcefile FROM pg_settings WHERE name = 'pgraft.manage_replication'");
+        string[] lines = await File.ReadAllLinesAsync(file, TestContext.Current.CancellationToken);
+        Task ReloadAsync(IEnumerable<string> kept)
+        {
+            File.WriteAllLines(file, kept);
+            return first.ExecuteAsync("SELECT pg_reload_conf()");
+        }
+
+        await ReloadAsync(lines.Where(l => !l.StartsWith("pgraft.", StringComparison.Ordinal)));
+
+        await AnswersAsync(
+            other,
+            "SELECT count(*)::text FROM pgraft.failover_history "
+                + "WHERE cause ~ 'has lost pgraft.s settings' AND to_node <> 1",
+            "1");
+        await AnswersAsync(first, "SELECT pg_is_in_recovery()::text", "true");
+        await Poll.UntilAsync(
+            "it names the cause", () => first.ScalarAsync<string>(Finding),
+            finding => finding.Contains("have vanished", StringComparison.Ordinal), Patience);
+        await ReloadAsync(lines);
+        await AnswersAsync(first, Finding, "");
+        await AnswersAsync(other, States, "in force,in force,in force");
+    }
+
+    [Fact]
     public async Task A_command_is_told_of_each_role_and_repeated_if_it_fails()
     {
         var cluster = await StartAsync();

@@ -312,6 +312,7 @@ print_database(void)
 	FIELD(PgraftDatabase, settings_marks);
 	FIELD(PgraftDatabase, pending_settings);
 	FIELD(PgraftDatabase, settings_problem);
+	FIELD(PgraftDatabase, has_lost_settings);
 }
 
 static void

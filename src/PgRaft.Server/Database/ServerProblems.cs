@@ -1,5 +1,5 @@
-// What makes a server that still works a bad primary: hardly any room for WAL, and one crash after
-// another. It hands over before it fails.
+// What makes a server that still works a bad primary: hardly any room for WAL, one crash after
+// another, and a configuration without pgraft. It hands over before it fails.
 //
 // Standbys get the same WAL, so one that is hardly better off is no successor: it counts as full
 // with twice as much room.
@@ -41,6 +41,8 @@ internal sealed class ServerProblems(string databaseDirectory)
 
         int times = seen.Role == ServerRole.Primary ? 1 : 2;
         return seen.Crashes > MostCrashes ? "its server has crashed three times within a minute"
+            : seen.HasLostSettings
+                ? "its configuration has lost pgraft's settings, such as the include of pgraft.conf"
             : _looks.Any(l => l is { IsCompletedSuccessfully: true, Result: { } space }
                 && space.FreeBytes < times * LeastFree(space.SizeBytes))
             ? "its disk is nearly full"

@@ -135,6 +135,10 @@ public sealed record ServerState
     /// <summary>The last reload had no effect, because a configuration file has an error.</summary>
     public bool HasSettingsError { get; init; }
 
+    /// <summary>pgraft's settings have vanished from its files. It keeps their values until it
+    /// restarts, and would then run without pgraft.</summary>
+    public bool HasLostSettings { get; init; }
+
     /// <summary>Replay has stopped at a primary's limits that are above its own. Promoted, it would
     /// shut down.</summary>
     public bool HasLowLimits { get; init; }
