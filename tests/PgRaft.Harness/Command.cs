@@ -53,6 +53,15 @@ internal static class Command
             ]);
     }
 
+    /// <summary>The same in any place.</summary>
+    public static Task<CommandResult> TryRunAsServerUserInAsync(
+        ServerPlace place, string program, string[] arguments)
+    {
+        return place.NetworkNamespace is { } network
+            ? TryRunAsServerUserInAsync(place, network, program, arguments)
+            : TryRunAsServerUserAsync(program, arguments);
+    }
+
     public static Task<CommandResult> TryRunAsServerUserAsync(
         string program, params string[] arguments)
     {

@@ -94,6 +94,10 @@ internal sealed class HostNetwork : IAsyncDisposable, IDisposable
     public Task<string> RunOnAsync(int nodeId, string commands) =>
         Command.RunAsync("ip", "netns", "exec", _hosts[nodeId - 1], "sh", "-e", "-c", commands);
 
+    /// <summary>Pulls a host's cable, or plugs it in.</summary>
+    public Task ConnectAsync(int nodeId, bool isConnected) =>
+        Command.RunAsync("ip", "link", "set", OutsideOf(nodeId), isConnected ? "up" : "down");
+
     public async ValueTask DisposeAsync() => await Task.Run(Dispose);
 
     /// <summary>Removes it; its servers must have been stopped. Also at the end of the process,

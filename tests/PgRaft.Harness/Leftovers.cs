@@ -1,6 +1,6 @@
 // Removes what a run that was killed has left behind: servers in its network namespaces, the
-// namespaces, and the links and the bridge outside them. Runs that are still alive are left alone:
-// the process id is in every name.
+// namespaces, the links and the bridge outside them, and its loop devices. Runs that are still
+// alive are left alone: the process id is in every name.
 //
 // Threading: no state. Failure: what cannot be removed stays, and the next run tries again.
 
@@ -32,6 +32,14 @@ internal static partial class Leftovers
                 await Command.TryRunAsync("ip", "link", "del", link.Groups["name"].Value);
             }
         }
+
+        foreach (Match disk in OwnDisk().Matches(await File.ReadAllTextAsync("/proc/self/mounts")))
+        {
+            if (IsDead(disk.Groups["pid"].Value))
+            {
+                await LoopDisk.RemoveAsync(disk.Groups["path"].Value);
+            }
+        }
     }
 
     private static bool IsDead(string pid)
@@ -55,4 +63,9 @@ internal static partial class Leftovers
 
     [GeneratedRegex(@"^\d+: (?<name>pg(?<pid>\d+)h\w\w(-\d+)?)[@:]", RegexOptions.Multiline)]
     private static partial Regex OwnLink();
+
+    [GeneratedRegex(
+        @"^/dev/loop\d+ (?<path>\S*/pgraft-\w{6}/" + LoopDisk.NamePrefix + @"(?<pid>\d+)-\d+) ",
+        RegexOptions.Multiline)]
+    private static partial Regex OwnDisk();
 }

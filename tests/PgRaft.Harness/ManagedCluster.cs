@@ -1,5 +1,7 @@
-// A cluster whose database pgraft keeps available: a primary with standbys that were made the usual
-// way, and replication management switched on while they run.
+// A cluster whose database pgraft keeps available. StartAsync sets it up by hand: a primary with
+// standbys that were made the usual way, and replication management switched on while they run.
+// LayOutAsync does the same in the program's layout, with TLS. InitAsync runs the program for each
+// server, as the README does, which takes some seconds longer.
 //
 // Threading: one test drives it. Failure: what does not happen in time throws with what was
 // awaited.
@@ -10,12 +12,37 @@ namespace PgRaft.Harness;
 
 internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
 {
+    /// <summary>The line of pg_hba.conf by which tests log in.</summary>
+    public const string RuleForTests = "host all,replication all samenet trust\n";
+
     // Under load there may be no moment at which all standbys have everything.
     private static readonly TimeSpan MostLag = TimeSpan.FromMilliseconds(500);
 
     public TestCluster Servers { get; } = servers;
 
-    /// <summary>Starts it; returns when all follow the primary, which is node 1.</summary>
+    /// <summary>For further hosts that are to join; only after InitAsync.</summary>
+    public ProgramSetup? Program { get; private set; }
+
+    /// <summary>Makes it with "pgraft init" and "pgraft join". All else is as in
+    /// <see cref="StartAsync"/>.</summary>
+    public static Task<ManagedCluster> InitAsync(
+        int size = 3, Action<TestServer>? configure = null,
+        Func<TestServer, Task>? prepare = null, Func<int, ServerPlace>? placeOf = null,
+        Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false) =>
+        CreateAsync(async cluster =>
+        {
+            walDiskOf ??= _ => null;
+            var primary = await TestServer.CreateAsync(1, place: placeOf?.Invoke(1));
+            cluster.Servers.Adopt(primary);
+            cluster.Program = await ProgramSetup.InitAsync(primary, configure, walDiskOf(1));
+            await primary.ExecuteAsync("CREATE TABLE probe (i int)");
+            await (prepare?.Invoke(primary) ?? Task.CompletedTask);
+            await cluster.AwaitManagementAsync(hasDefaults);
+            await cluster.JoinAsync(size, configure, placeOf, walDiskOf);
+            await cluster.AwaitStandbysAsync();
+        });
+
+    /// <summary>Sets it up by hand; returns when all follow the primary, which is node 1.</summary>
     /// <param name="size">How many members.</param>
     /// <param name="configure">Further settings of each.</param>
     /// <param name="prepare">What the primary has before there are standbys.</param>
@@ -24,27 +51,32 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     /// <param name="walDiskOf">Where its WAL lies; null is with its data.</param>
     /// <param name="hasDefaults">Otherwise failover_after is 3 s, which a machine that runs several
     /// clusters keeps more easily.</param>
-    public static async Task<ManagedCluster> StartAsync(
+    public static Task<ManagedCluster> StartAsync(
         int size = 3, Action<TestServer>? configure = null,
         Func<TestServer, Task>? prepare = null,
         Func<TestServer, string[]>? copyOptions = null, Func<int, ServerPlace>? placeOf = null,
-        Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false)
-    {
-        var cluster = new ManagedCluster(new TestCluster());
-        try
+        Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false) =>
+        CreateAsync(async cluster =>
         {
+            cluster.Servers.Adopt(await TestServer.CreateAsync(1, place: placeOf?.Invoke(1)));
             await cluster.MakeServersAsync(
                 size, configure, prepare, copyOptions, placeOf, walDiskOf ?? (_ => null));
             await cluster.ManageAsync(hasDefaults);
-            return cluster;
-        }
-        catch (Exception e)
+        });
+
+    /// <summary>Starts it in the program's layout, with TLS, at the cost of a set-up by hand. All
+    /// else is as in <see cref="StartAsync"/>.</summary>
+    public static Task<ManagedCluster> LayOutAsync(
+        int size = 3, Action<TestServer>? configure = null,
+        Func<TestServer, Task>? prepare = null, Func<TestServer, string[]>? copyOptions = null,
+        Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false) =>
+        CreateAsync(async cluster =>
         {
-            string logs = cluster.Servers.Logs();
-            await cluster.DisposeAsync();
-            throw new InvalidOperationException($"{e.Message}\n{logs}", e);
-        }
-    }
+            cluster.Servers.Adopt(await ProgramLayout.CreateFirstAsync());
+            await cluster.MakeServersAsync(
+                size, configure, prepare, copyOptions, placeOf: null, walDiskOf ?? (_ => null));
+            await cluster.ManageAsync(hasDefaults);
+        });
 
     /// <summary>The server that takes writes, found as a client would.</summary>
     public Task<TestServer> PrimaryAsync(TimeSpan? deadline = null) => Poll.UntilAsync(
@@ -146,6 +178,22 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
 
     public async ValueTask DisposeAsync() => await Servers.DisposeAsync();
 
+    private static async Task<ManagedCluster> CreateAsync(Func<ManagedCluster, Task> setUp)
+    {
+        var cluster = new ManagedCluster(new TestCluster());
+        try
+        {
+            await setUp(cluster);
+            return cluster;
+        }
+        catch (Exception e)
+        {
+            string logs = cluster.Servers.Logs();
+            await cluster.DisposeAsync();
+            throw new InvalidOperationException($"{e.Message}\n{logs}", e);
+        }
+    }
+
     private static async Task<bool> WritesAsync(TestServer server)
     {
         try
@@ -159,17 +207,42 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
         }
     }
 
+    // Restarts come last: while there are two members, each would cost the majority.
+    private async Task JoinAsync(
+        int size, Action<TestServer>? configure, Func<int, ServerPlace>? placeOf,
+        Func<int, SmallDisk?> walDiskOf)
+    {
+        List<TestServer> toRestart = [];
+        for (int id = 2; id <= size; id++)
+        {
+            var standby = await TestServer.CreateEmptyAsync(id, place: placeOf?.Invoke(id));
+            Servers.Adopt(standby);
+            if (await Program!.JoinAsync(standby, configure) || walDiskOf(id) is not null)
+            {
+                toRestart.Add(standby);
+            }
+        }
+
+        foreach (var standby in toRestart)
+        {
+            await standby.StopAsync();
+            await (walDiskOf(standby.NodeId)?.TakeWalOfAsync(standby) ?? Task.CompletedTask);
+            await standby.StartAsync();
+            await FollowedAsync(Servers[1]);
+        }
+    }
+
     private async Task MakeServersAsync(
         int size, Action<TestServer>? configure, Func<TestServer, Task>? prepare,
         Func<TestServer, string[]>? copyOptions, Func<int, ServerPlace>? placeOf,
         Func<int, SmallDisk?> walDiskOf)
     {
-        var primary = await TestServer.CreateAsync(1, place: placeOf?.Invoke(1));
-        Servers.Adopt(primary);
+        var primary = Servers[1];
         await SetUpAsync(primary, configure);
         await (walDiskOf(1)?.TakeWalOfAsync(primary) ?? Task.CompletedTask);
         await primary.StartAsync();
-        await primary.ExecuteAsync("CREATE EXTENSION pgraft; CREATE TABLE probe (i int)");
+        await primary.ExecuteAsync(
+            "CREATE EXTENSION IF NOT EXISTS pgraft; CREATE TABLE probe (i int)");
         await (prepare?.Invoke(primary) ?? Task.CompletedTask);
         for (int id = 2; id <= size; id++)
         {
@@ -193,18 +266,25 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
         }
     }
 
+    /// <summary>Gives a server the settings of a member, in the layout that its data has.</summary>
     public static async Task SetUpAsync(TestServer server, Action<TestServer>? configure)
     {
         const string Included = "test.conf";
         server.SettingsFile = Included;
-        await File.AppendAllTextAsync(
-            Path.Combine(server.DataDirectory, "postgresql.conf"), $"\ninclude '{Included}'\n");
-        await File.AppendAllTextAsync(
-            Path.Combine(server.DataDirectory, "pg_hba.conf"),
-            "host all,replication all samenet trust\n");
-        server.Settings["pgraft.data_dir"] = $"'{server.DirectoryBeside}'";
-        server.Settings["pgraft.replication_conninfo"] = $"'user={TestRun.SuperUser}'";
-        server.Settings["wal_log_hints"] = "on";
+        if (File.Exists(server.MemberSettingsFile))
+        {
+            await ProgramLayout.InstallAsync(server);
+        }
+        else
+        {
+            await File.AppendAllTextAsync(
+                Path.Combine(server.DataDirectory, "postgresql.conf"), $"\ninclude '{Included}'\n");
+            await File.AppendAllTextAsync(
+                Path.Combine(server.DataDirectory, "pg_hba.conf"), RuleForTests);
+            server.Settings["pgraft.data_dir"] = $"'{server.DirectoryBeside}'";
+            server.Settings["pgraft.replication_conninfo"] = $"'user={TestRun.SuperUser}'";
+            server.Settings["wal_log_hints"] = "on";
+        }
 
         // Without the errors of those who look for the primary.
         server.Settings["log_min_messages"] = "log";
@@ -219,12 +299,19 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             await server.ReloadAsync();
         }
 
-        await Poll.UntilAsync(
-            "management has begun",
-            () => Servers[1].ScalarAsync<bool>(
-                hasDefaults
-                    ? "SELECT epoch > 0 FROM pgraft.failover"
-                    : "SELECT pgraft_configure_failover(failover_after => '3 s')"));
+        await AwaitManagementAsync(hasDefaults);
+        await AwaitStandbysAsync();
+    }
+
+    private Task AwaitManagementAsync(bool hasDefaults) => Poll.UntilAsync(
+        "management has begun",
+        () => Servers[1].ScalarAsync<bool>(
+            hasDefaults
+                ? "SELECT epoch > 0 FROM pgraft.failover"
+                : "SELECT pgraft_configure_failover(failover_after => '3 s')"));
+
+    private async Task AwaitStandbysAsync()
+    {
         await FollowedAsync(Servers[1]);
 
         // It has begun alone, and cannot be replaced before.

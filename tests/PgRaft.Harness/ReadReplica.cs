@@ -1,11 +1,26 @@
-// A read replica of a managed database, set up by hand as docs/replicas.md says.
+// A read replica of a managed database, added by the program or by hand as docs/replicas.md says.
 //
 // Threading: no state. Failure: as the commands.
 namespace PgRaft.Harness;
 
 internal static class ReadReplica
 {
-    /// <summary>Makes one, which belongs to the owner, and starts it.</summary>
+    /// <summary>Makes one with "pgraft join --replica". It belongs to the owner.</summary>
+    public static async Task<TestServer> JoinAsync(
+        TestCluster owner, ManagedCluster cluster, int nodeId, Action<TestServer> configure,
+        ServerPlace? place = null)
+    {
+        var replica = await TestServer.CreateEmptyAsync(nodeId, place: place);
+        owner.Adopt(replica);
+        if (await cluster.Program!.JoinAsync(replica, configure, "--replica"))
+        {
+            await replica.RestartAsync();
+        }
+
+        return replica;
+    }
+
+    /// <summary>Makes one by hand, which belongs to the owner, and starts it.</summary>
     public static async Task<TestServer> AddAsync(
         TestCluster owner, TestServer primary, int nodeId, Action<TestServer> configure,
         ServerPlace? place = null)

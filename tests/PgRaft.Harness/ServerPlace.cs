@@ -17,6 +17,10 @@ public sealed record ServerPlace(string Address, string? NetworkNamespace)
     /// machine's own. Needs a network namespace.</summary>
     public string? Home { get; init; }
 
+    /// <summary>The directory that holds the data directory and the member's files; null is the
+    /// server's temporary directory. The log and the socket are never there.</summary>
+    public string? Volume { get; init; }
+
     /// <summary>The file that stands for a named network namespace.</summary>
     internal static string FileOf(string networkNamespace) => $"/run/netns/{networkNamespace}";
 }

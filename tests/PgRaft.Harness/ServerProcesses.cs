@@ -45,8 +45,8 @@ internal static class ServerProcesses
     {
         return [.. Directory.EnumerateDirectories("/proc")
             .Where(path => int.TryParse(Path.GetFileName(path), out _)
-                && WorkingDirectory(path)?.StartsWith(directory + '/', StringComparison.Ordinal)
-                    == true
+                && LinkOrNull($"{path}/cwd")
+                    ?.StartsWith(directory + '/', StringComparison.Ordinal) == true
                 && ReadOrNull($"{path}/comm") is "postgres\n" or "pgraft\n")
             .Select(path => int.Parse(Path.GetFileName(path), CultureInfo.InvariantCulture))];
     }
@@ -63,11 +63,28 @@ internal static class ServerProcesses
         }
     }
 
-    private static string? WorkingDirectory(string process)
+    /// <summary>The processes in a network namespace.</summary>
+    /// <param name="network">As the link /proc/PID/ns/net names it.</param>
+    public static IEnumerable<int> InNetwork(string network) =>
+        Directory.EnumerateDirectories("/proc")
+            .Select(path => int.TryParse(Path.GetFileName(path), out var pid) ? pid : 0)
+            .Where(pid => pid > 0 && LinkOrNull($"/proc/{pid}/ns/net") == network);
+
+    /// <summary>The name of a process's program; empty if the process is gone.</summary>
+    public static string NameOf(int pid) => (ReadOrNull($"/proc/{pid}/comm") ?? "").TrimEnd('\n');
+
+    /// <summary>Sends SIGSTOP; does not wait for it to take effect.</summary>
+    public static void Freeze(int pid)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(pid);
+        _ = SendSignal(pid, SignalStop);
+    }
+
+    private static string? LinkOrNull(string path)
     {
         try
         {
-            return new FileInfo($"{process}/cwd").LinkTarget;
+            return new FileInfo(path).LinkTarget;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -32,6 +32,9 @@ internal sealed class SmallDisk : IAsyncDisposable
         return new SmallDisk(path);
     }
 
+    /// <summary>A file system that is mounted, and that its owner removes.</summary>
+    public static SmallDisk On(LoopDisk disk) => new(disk.Path);
+
     public Task GrowAsync(string size) =>
         Command.RunAsync("mount", "-o", $"remount,size={size}", Path);
 

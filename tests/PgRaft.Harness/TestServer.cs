@@ -5,7 +5,6 @@
 // that does not start throws with the end of its log.
 
 using System.Globalization;
-using System.Text;
 
 namespace PgRaft.Harness;
 
@@ -23,6 +22,7 @@ public sealed partial class TestServer : IAsyncDisposable
         NodeId = nodeId;
         Place = place;
         BinDirectory = binDirectory;
+        DirectoryBeside = Path.Combine(root, "beside");
         Settings = new Dictionary<string, string>
         {
             ["port"] = Number(Port),
@@ -51,7 +51,7 @@ public sealed partial class TestServer : IAsyncDisposable
     /// <summary>Where its programs are; takes effect at the next start or stop.</summary>
     public string BinDirectory { get; set; }
 
-    public string DataDirectory => Path.Combine(_root, "data");
+    public string DataDirectory => Path.Combine(Place.Volume ?? _root, "data");
 
     public string LogFile => Path.Combine(_root, "log");
 
@@ -62,8 +62,18 @@ public sealed partial class TestServer : IAsyncDisposable
     /// </summary>
     public string SettingsFile { get; set; } = "postgresql.auto.conf";
 
-    /// <summary>A directory beside the data directory, for this server alone.</summary>
-    public string DirectoryBeside => Path.Combine(_root, "beside");
+    /// <summary>The names of those settings that are written to pgraft.conf instead, because the
+    /// program has put them there.</summary>
+    internal HashSet<string> MemberSettings { get; } = [];
+
+    internal string MemberSettingsFile => Path.Combine(DataDirectory, "pgraft.conf");
+
+    /// <summary>Where the program keeps the member's secrets and files.</summary>
+    public string MemberDirectory => $"{DataDirectory}.pgraft";
+
+    /// <summary>A directory outside the data directory, for this server alone. In a managed
+    /// database it is pgraft's data_dir.</summary>
+    public string DirectoryBeside { get; internal set; }
 
     /// <summary>pgraft's data_dir at its default.</summary>
     public string PgraftDirectory => Path.Combine(DataDirectory, "pgraft");
@@ -143,31 +153,41 @@ public sealed partial class TestServer : IAsyncDisposable
     internal async Task<CommandResult> TryStartAsync()
     {
         await WriteSettingsAsync();
-        TestRun.RequireGoingOn();
-        var result = await PgCtlAsync("start", "-l", LogFile, "-t", "30");
-        if (result.Status == 0)
-        {
-            Postmaster = ReadPostmasterPid();
-            TestRun.Remember(Postmaster);
-        }
-
-        return result;
+        return await TryStartAsItIsAsync();
     }
 
     /// <summary>The same, but a start that outlasts pg_ctl's waiting counts too: it may have a
     /// large copy to complete.</summary>
     internal async Task<CommandResult> TryLaunchAsync()
     {
-        var result = await TryStartAsync();
+        await WriteSettingsAsync();
+        return await TryBootAsync();
+    }
+
+    /// <summary>The same with its files as they are: no settings are written.</summary>
+    internal async Task<CommandResult> TryBootAsync()
+    {
+        var result = await TryStartAsItIsAsync();
         if (!result.Output.Contains("did not start in time", StringComparison.Ordinal))
         {
             return result;
         }
 
-        Postmaster = ReadPostmasterPid();
-        TestRun.Remember(Postmaster);
+        FindPostmaster();
         return result with { Status = 0 };
     }
+
+    /// <summary>Takes note of a server that runs, whoever has started it.</summary>
+    internal void FindPostmaster()
+    {
+        TestRun.Forget(Postmaster);
+        var first = File.ReadLines(Path.Combine(DataDirectory, "postmaster.pid")).First();
+        Postmaster = int.Parse(first, CultureInfo.InvariantCulture);
+        TestRun.Remember(Postmaster);
+    }
+
+    /// <summary>Takes note that all its processes have ended.</summary>
+    internal void ForgetPostmaster() => Gone(Postmaster);
 
     public async Task StopAsync(string mode = "fast")
     {
@@ -245,16 +265,39 @@ public sealed partial class TestServer : IAsyncDisposable
         }
     }
 
-    internal Task WriteSettingsAsync()
+    internal async Task WriteSettingsAsync()
     {
-        var file = Path.Combine(DataDirectory, SettingsFile);
-        var text = new StringBuilder();
-        foreach (var (name, value) in Settings)
+        var isOfMember = Settings.ToLookup(setting => MemberSettings.Contains(setting.Key));
+        await WriteAsync(Path.GetFullPath(SettingsFile, DataDirectory), isOfMember[false]);
+        if (MemberSettings.Count > 0)
         {
-            text.Append(CultureInfo.InvariantCulture, $"{name} = {value}\n");
+            await WriteAsync(MemberSettingsFile, isOfMember[true]);
+        }
+    }
+
+    private async Task WriteAsync(string file, IEnumerable<KeyValuePair<string, string>> settings)
+    {
+        var text = string.Concat(settings.Select(setting => $"{setting.Key} = {setting.Value}\n"));
+        await File.WriteAllTextAsync(file, text);
+
+        // A volume may lose its power.
+        if (Place.Volume is not null)
+        {
+            using var written = File.OpenHandle(file, FileMode.Open, FileAccess.Write);
+            RandomAccess.FlushToDisk(written);
+        }
+    }
+
+    private async Task<CommandResult> TryStartAsItIsAsync()
+    {
+        TestRun.RequireGoingOn();
+        var result = await PgCtlAsync("start", "-l", LogFile, "-t", "30");
+        if (result.Status == 0)
+        {
+            FindPostmaster();
         }
 
-        return File.WriteAllTextAsync(file, text.ToString());
+        return result;
     }
 
     private static string Number(int value)
@@ -264,17 +307,9 @@ public sealed partial class TestServer : IAsyncDisposable
 
     private Task<CommandResult> PgCtlAsync(string action, params string[] arguments)
     {
-        string[] all = [action, "-s", "-w", "-D", DataDirectory, .. arguments];
-        return Place.NetworkNamespace is { } network
-            ? Command.TryRunAsServerUserInAsync(
-                Place, network, Path.Combine(BinDirectory, "pg_ctl"), all)
-            : Command.TryRunPostgresAsync(BinDirectory, "pg_ctl", all);
-    }
-
-    private int ReadPostmasterPid()
-    {
-        var first = File.ReadLines(Path.Combine(DataDirectory, "postmaster.pid")).First();
-        return int.Parse(first, CultureInfo.InvariantCulture);
+        return Command.TryRunAsServerUserInAsync(
+            Place, Path.Combine(BinDirectory, "pg_ctl"),
+            [action, "-s", "-w", "-D", DataDirectory, .. arguments]);
     }
 
     private void Gone(int postmaster)
