@@ -25,7 +25,7 @@ needs_tools_of()
 }
 
 # To cut servers off from one another, to make certificates, and to wait for what has ended
-# (build/test.sh); a browser for the status page.
+# (build/test.sh); file systems that lose their power; a browser for the status page.
 packages_missing()
 {
     if needs_tools_of cli cluster chaos upgrade versions; then
@@ -34,6 +34,10 @@ packages_missing()
         command -v nsenter >/dev/null || printf 'util-linux\n'
         command -v tini >/dev/null || printf 'tini\n'
         command -v openssl >/dev/null || printf 'openssl\n'
+    fi
+    if [ "$chosen" != everyday ] && needs_tools_of chaos; then
+        [ -x /sbin/mkfs.ext4 ] || printf 'e2fsprogs\n'
+        [ -x /sbin/mkfs.xfs ] || printf 'xfsprogs\n'
     fi
     if [ "$chosen" != everyday ] && needs_tools_of cluster; then
         [ -x /usr/bin/chromium ] || printf 'chromium\n'

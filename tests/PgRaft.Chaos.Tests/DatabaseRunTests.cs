@@ -54,6 +54,40 @@ public sealed class DatabaseRunTests
         Assert.Contains("the archive does not restore", report, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Power_failures_lose_no_commit_and_every_server_comes_back_without_help()
+    {
+        var (status, report) = await RunWithPowerAsync(
+            "--seconds", "25", "--seed", "1",
+            "--faults", "power-all,power-in-rewind,power-in-promotion,power-in-config-set");
+
+        Assert.True(status == 0, report);
+        Assert.Matches("inserts acknowledged: [1-9][0-9]*, of them lost: 0", report);
+        Assert.Matches("unflushed files that power failures have lost: [1-9]", report);
+    }
+
+    [Fact]
+    public async Task The_control_without_flushes_loses_commits_in_a_power_failure()
+    {
+        var (status, report) = await RunWithPowerAsync(
+            "--seconds", "1", "--seed", "1", "--faults", "power-all", "--no-fsync",
+            "--output", Path.Combine(Harness.TestRun.Directory, "no-fsync"));
+
+        Assert.True(status == 1, report);
+        Assert.Matches("lacks [1-9][0-9]* acknowledged rows", report);
+    }
+
+    private static async Task<(int Status, string Report)> RunWithPowerAsync(
+        params string[] arguments)
+    {
+        var (disk, reason) = await Harness.LoopDisk.TryCreateAsync(16, prefersXfs: false);
+        disk?.Dispose();
+        var (network, other) = await Network.NodeNetwork.TryCreateAsync(1);
+        network?.Dispose();
+        Assert.SkipWhen(disk is null || network is null, $"no power failures: {reason} {other}");
+        return await RunAsync([.. arguments, "--database", "sync"]);
+    }
+
     private static async Task<(int Status, string Report)> RunAsync(params string[] arguments)
     {
         var lines = new List<string>();

@@ -14,7 +14,8 @@ internal sealed record ChaosOptions
         "PgRaft.Chaos [--seconds N] [--seed N] [--nodes N] [--faults KIND,...] "
         + "[--database async|sync|strict] [--pauses N] [--host-losses N] [--busy SECONDS] "
         + "[--secure] [--keep-history] [--consumers] [--replicas N] "
-        + "[--witness] [--stale-reads] [--blind-swaps] [--archive-hole] [--output DIRECTORY]";
+        + "[--witness] [--stale-reads] [--blind-swaps] [--archive-hole] [--no-fsync] "
+        + "[--output DIRECTORY]";
 
     /// <summary>How long faults are injected, founding and final checks not counted.</summary>
     public int Seconds { get; init; } = 60;
@@ -47,6 +48,9 @@ internal sealed record ChaosOptions
 
     /// <summary>And one for a database: its archive loses a segment before the restore.</summary>
     public bool ArchiveHole { get; init; }
+
+    /// <summary>And another: its servers stop flushing before a power failure.</summary>
+    public bool NoFsync { get; init; }
 
     /// <summary>The mode of a database that is kept available, and used by its own clients; null =
     /// the key-value store is used.</summary>
@@ -92,11 +96,12 @@ internal sealed record ChaosOptions
             string stale = StaleReads ? " --stale-reads" : "";
             string blind = BlindSwaps ? " --blind-swaps" : "";
             string hole = ArchiveHole ? " --archive-hole" : "";
+            string fsync = NoFsync ? " --no-fsync" : "";
             string witness = HasWitness ? " --witness" : "";
             string consumers = HasConsumers ? " --consumers" : "";
             string replicas = Replicas > 0 ? $" --replicas {Replicas}" : "";
             string all = ($"{faults}{database}{witness}{consumers}{replicas}"
-                + $"{secure}{stale}{blind}{hole}").Trim();
+                + $"{secure}{stale}{blind}{hole}{fsync}").Trim();
             return all.Length == 0 ? "" : $" OPTIONS='{all}'";
         }
     }
@@ -127,6 +132,8 @@ internal sealed record ChaosOptions
                 throw new ArgumentException("--consumers needs --database sync or strict"),
             { Replicas: > 0, Database: null } =>
                 throw new ArgumentException("--replicas needs --database"),
+            { NoFsync: true, Database: null } =>
+                throw new ArgumentException("--no-fsync needs --database"),
             _ => options,
         };
     }
@@ -142,6 +149,7 @@ internal sealed record ChaosOptions
             "--stale-reads" => this with { StaleReads = true },
             "--blind-swaps" => this with { BlindSwaps = true },
             "--archive-hole" => this with { ArchiveHole = true },
+            "--no-fsync" => this with { NoFsync = true },
             _ => null,
         };
     }

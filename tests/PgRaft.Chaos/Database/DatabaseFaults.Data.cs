@@ -38,7 +38,7 @@ internal sealed partial class DatabaseFaults
         await server.KillAsync();
         await archive.RescueFromAsync(server);
         await EmptyAsync(server);
-        Directory.Move(snapshot, server.DataDirectory);
+        await Command.RunAsync("mv", snapshot, server.DataDirectory);
         await UseWalDiskAsync(server);
         await Task.Delay(downMs);
         await StartAsync(server);
@@ -78,7 +78,9 @@ internal sealed partial class DatabaseFaults
         var standby = server != primary ? server : cluster.Servers.Servers.First(s => s != primary);
         await using var copy = await TestServer.CreateEmptyAsync(standby.NodeId);
         await TakeSnapshotAsync(standby, copy.DataDirectory);
-        copy.SettingsFile = standby.SettingsFile;
+
+        // These take the place of its standby's, whose ports and files are taken.
+        copy.SettingsFile = Path.GetFileName(standby.MemberSettingsFile);
         copy.Settings["wal_level"] = standby.Settings.GetValueOrDefault("wal_level", "replica");
         copy.Settings["shared_preload_libraries"] = hasPgraft ? "'pgraft'" : "''";
         copy.Settings["pgraft.data_dir"] = $"'{copy.DirectoryBeside}'";
@@ -178,12 +180,16 @@ internal sealed partial class DatabaseFaults
     private async Task EmptyAsync(TestServer server)
     {
         await Command.RunAsync("rm", "-rf", server.DataDirectory);
-        if (walDisks[server.NodeId - 1] is { } disk)
+        if (hosts.WalDiskOf(server.NodeId) is { } disk)
         {
             await Command.RunAsync("find", disk.Path, "-mindepth", "1", "-delete");
         }
     }
 
-    private Task UseWalDiskAsync(TestServer server) =>
-        walDisks[server.NodeId - 1]?.TakeWalOfAsync(server) ?? Task.CompletedTask;
+    // Nothing has flushed the new data yet.
+    private async Task UseWalDiskAsync(TestServer server)
+    {
+        await (hosts.WalDiskOf(server.NodeId)?.TakeWalOfAsync(server) ?? Task.CompletedTask);
+        await hosts.FlushAsync(server.NodeId);
+    }
 }

@@ -39,21 +39,23 @@ internal sealed partial class DatabaseFaults
 
     private async Task ReplaceAsync(TestServer server)
     {
-        await Poll.UntilAsync(
-            $"node {server.NodeId} is a standby",
-            async () =>
-            {
-                if (await cluster.SettledAsync(StartLimit) != server)
-                {
-                    return true;
-                }
-
-                await SwitchOverAsync(server);
-                return false;
-            },
-            StartLimit);
+        await MakeStandbyAsync(server);
         await RemoveAndAddAsync(server);
     }
+
+    private Task MakeStandbyAsync(TestServer server) => Poll.UntilAsync(
+        $"node {server.NodeId} is a standby",
+        async () =>
+        {
+            if (await cluster.SettledAsync(StartLimit) != server)
+            {
+                return true;
+            }
+
+            await SwitchOverAsync(server);
+            return false;
+        },
+        StartLimit);
 
     private async Task DamageAsync(TestServer server, Func<string, Random, string?> damage)
     {
@@ -120,6 +122,7 @@ internal sealed partial class DatabaseFaults
         // A former primary would start as one, and be left alone as an independent primary.
         string signal = Path.Combine(server.DataDirectory, "standby.signal");
         await Command.TryRunAsServerUserAsync("touch", signal);
+        await hosts.FlushAsync(server.NodeId);
         await StartAsync(server);
         await Poll.UntilAsync(
             $"node {server.NodeId} is added",

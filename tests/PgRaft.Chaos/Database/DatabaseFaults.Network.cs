@@ -81,7 +81,7 @@ internal sealed partial class DatabaseFaults
     {
         IPEndPoint[] witness =
             Witness is null ? [] : [new(IPAddress.Parse(Witness.Place.Address), Witness.Port)];
-        var links = new Links(network!, [.. cluster.Servers.Servers.Select(
+        var links = new Links(hosts.Network!, [.. cluster.Servers.Servers.Select(
             s => new IPEndPoint(IPAddress.Parse(s.Place.Address), portOf(s))), .. witness]);
         await disturb(links);
         if (await links.MissingRulesAsync() is { Count: > 0 } missing)

@@ -26,17 +26,23 @@ internal sealed partial class DatabaseFaults
         return FreezeAsync([replica.Postmaster, .. ChildrenOf(replica)], () => KillAsync(server));
     }
 
-    // The members' WAL senders stand still until the primary is killed.
     private async Task LoseWalThatReplicasHaveAsync()
+    {
+        var primary = await WriteWalThatMembersLackAsync();
+        await primary.KillAsync();
+        await OutlastFailoverAsync();
+        await StartAsync(primary);
+    }
+
+    // Returns the primary. Its WAL senders for members stand still until it is killed.
+    private async Task<TestServer> WriteWalThatMembersLackAsync()
     {
         var (primary, senders) = await Poll.UntilAsync(
             "the members' WAL senders", FindSendersAsync, _ => true, StartLimit);
         await Command.TryRunAsync("kill", ["-STOP", .. senders]);
         await TryAsync(primary, "SET synchronous_commit = local; INSERT INTO probe VALUES (1)");
         await Task.Delay(ShortestMs);
-        await primary.KillAsync();
-        await OutlastFailoverAsync();
-        await StartAsync(primary);
+        return primary;
     }
 
     private async Task<(TestServer Primary, string[] Pids)> FindSendersAsync()

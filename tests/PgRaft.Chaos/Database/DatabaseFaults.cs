@@ -4,20 +4,16 @@
 // Threading: one task. Failure: a server that cannot be started again throws.
 using System.Globalization;
 using PgRaft.Chaos.Faults;
-using PgRaft.Chaos.Network;
 using PgRaft.Harness;
 
 namespace PgRaft.Chaos.Database;
 
 /// <param name="cluster">Whose servers.</param>
-/// <param name="network">Null = no partitions.</param>
-/// <param name="disks">By node; null = disks do not hang.</param>
-/// <param name="walDisks">By node; null = disks do not run full.</param>
+/// <param name="hosts">Their network and disks.</param>
 /// <param name="archive">Of all servers.</param>
 /// <param name="options">The kinds, and the seed of what happens and when.</param>
 internal sealed partial class DatabaseFaults(
-    ManagedCluster cluster, NodeNetwork? network, IReadOnlyList<Preload?> disks,
-    IReadOnlyList<SmallDisk?> walDisks, WalArchive archive, ChaosOptions options)
+    ManagedCluster cluster, DatabaseHosts hosts, WalArchive archive, ChaosOptions options)
 {
     private static readonly (string Name, Func<DatabaseFaults, TestServer, Task> Run)[] All =
     [
@@ -66,6 +62,16 @@ internal sealed partial class DatabaseFaults(
         ("freeze-replica", (f, s) => f.KillBesideFrozenReplicaAsync(s)),
         ("promote-replica", (f, _) => PromoteAsync(f.AnyReplica())),
         ("replicas-ahead", (f, _) => f.LoseWalThatReplicasHaveAsync()),
+        ("power-host", (f, _) => f.LosePowerAsync(f._random.Next(f.AllNodes.Length) + 1)),
+        ("power-primary", (f, _) => f.LosePowerOfPrimaryAsync()),
+        ("power-all", (f, _) => f.LosePowerAsync(f.AllNodes)),
+        ("power-in-promotion", (f, _) => f.LosePowerInPromotionAsync()),
+        ("power-in-rewind", (f, _) => f.LosePowerInRewindAsync()),
+        ("power-in-copy", (f, _) => f.LosePowerInRejoinAsync("pg_basebackup", isCopied: true)),
+        ("power-in-reinit", (f, _) => f.LosePowerInReinitAsync()),
+        ("power-in-switchover", (f, s) => f.LosePowerInSwitchoverAsync(s)),
+        ("power-in-config-set", (f, s) => f.LosePowerInConfigSetAsync(s)),
+        ("power-in-restart", (f, s) => f.LosePowerInRestartAsync(s)),
     ];
 
     // Of a failover, by what a standby that lives sees of it.
@@ -119,13 +125,18 @@ internal sealed partial class DatabaseFaults(
 
     private bool IsPossible(string kind) => kind switch
     {
-        "hang-disk" or "hang-wal-disk" => disks.All(d => d is not null),
+        "hang-disk" or "hang-wal-disk" => hosts.CanHangDisks,
         "kill-witness" or "stop-witness" or "freeze-witness" => Witness is not null,
         "kill-replica" or "freeze-replica" or "promote-replica" or "replicas-ahead" =>
             Replicas.Count > 0,
-        "fill-disk" => walDisks.All(d => d is not null),
-        "cut-off" or "slow-replication" => network is not null,
-        _ => network is not null || !FaultCatalog.NetworkKinds.Contains(kind),
+        "fill-disk" => hosts.CanFillDisks,
+        "cut-off" or "slow-replication" => hosts.Network is not null,
+
+        // The program refuses these where writes would stop.
+        "power-in-reinit" or "power-in-restart"
+            when options is { HasWitness: true, Database: "strict" } => false,
+        _ when IsOfPower(kind) => hosts.Powered.Count > 0,
+        _ => hosts.Network is not null || !FaultCatalog.NetworkKinds.Contains(kind),
     };
 
     private static IReadOnlyList<int> ChildrenOf(TestServer server) =>
@@ -170,8 +181,13 @@ internal sealed partial class DatabaseFaults(
         await StartAsync(server);
     }
 
-    // One of those that replace the primary, at a step of that.
-    private async Task KillInFailoverAsync()
+    private Task KillInFailoverAsync() => InterruptFailoverAsync(
+        server => server.KillAsync(),
+        (primary, second) => Task.WhenAll(StartAsync(primary), StartAsync(second)));
+
+    // Ends the primary, and then one of those that replace it, at a step of that.
+    private async Task InterruptFailoverAsync(
+        Func<TestServer, Task> end, Func<TestServer, TestServer, Task> bringBack)
     {
         var primary = await cluster.SettledAsync(StartLimit);
         var others = cluster.Servers.Servers.Where(s => s != primary)
@@ -182,12 +198,12 @@ internal sealed partial class DatabaseFaults(
             _ => true, StartLimit);
         await using var witness = await Poll.UntilAsync(
             "a session on a standby", () => others[0].OpenAsync(), _ => true, StartLimit);
-        await primary.KillAsync();
+        await end(primary);
         await SeenAsync(witness, FormattableString.Invariant($"epoch > {epoch} AND {step}"));
         var second = others[_random.Next(others.Length)];
-        await second.KillAsync();
+        await end(second);
         await PauseAsync();
-        await Task.WhenAll(StartAsync(primary), StartAsync(second));
+        await bringBack(primary, second);
     }
 
     // A step takes some milliseconds. One of them may end the session that looks for it.
@@ -210,7 +226,7 @@ internal sealed partial class DatabaseFaults(
 
     private async Task HangDiskAsync(TestServer server, bool walOnly)
     {
-        var disk = disks[server.NodeId - 1]!;
+        var disk = hosts.PreloadOf(server.NodeId)!;
         disk.HangSyncs(true, walOnly);
         await PauseAsync();
         disk.HangSyncs(false);
@@ -219,7 +235,8 @@ internal sealed partial class DatabaseFaults(
     // With no room at all, or so little that a primary had better hand over.
     private async Task FillDiskAsync(TestServer server)
     {
-        var disk = walDisks[server.NodeId - 1]!;
+        server = hosts.WalDiskOf(server.NodeId) is null ? cluster.Servers[1] : server;
+        var disk = hosts.WalDiskOf(server.NodeId)!;
         disk.Fill(leaving: _random.Next(2) * _random.Next(MostLeft));
         await PauseAsync();
         disk.Free();

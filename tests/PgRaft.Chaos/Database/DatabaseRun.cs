@@ -1,13 +1,12 @@
-// Chaos for a database that pgraft keeps available: clients insert, move money and read all the
-// time, and faults are injected one after another. After each stretch everything is healed; then
-// there must be a primary that takes writes, every server must follow it, and nothing that was
-// acknowledged may be missing on any, except what async may lose. At the end the archive must have
-// all of it, too.
+// Chaos for a database that pgraft keeps available, set up by the program: clients insert, move
+// money and read all the time, and faults are injected one after another. After each stretch
+// everything is healed; then there must be a primary that takes writes, every server must follow
+// it, and nothing that was acknowledged may be missing on any, except what async may lose. At the
+// end the archive must have all of it, too.
 //
 // Threading: one run a process. Failure: what is wrong is printed, with the servers' logs below the
 // output directory; the first violation ends the run.
 using System.Globalization;
-using PgRaft.Chaos.Network;
 using PgRaft.Harness;
 
 namespace PgRaft.Chaos.Database;
@@ -18,7 +17,6 @@ internal sealed class DatabaseRun(
 {
     private const int FaultsInStretch = 6;
     private const int MostShown = 10;
-    private const string WalDiskSize = "512m";
     private static readonly TimeSpan PauseToExplain = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan HealLimit = TimeSpan.FromSeconds(180);
     private readonly List<string> _violations = [];
@@ -39,51 +37,42 @@ internal sealed class DatabaseRun(
     /// <returns>0 when all is well, 1 when a promise was broken.</returns>
     public static async Task<int> RunAsync(ChaosOptions options, Action<string> show)
     {
-        var (network, reason) = await NodeNetwork.TryCreateAsync(options.Nodes + options.Replicas);
-        using var removed = network;
-        if (network is null)
-        {
-            show($"no partitions: {reason}");
-        }
-
-        var disks = await Task.WhenAll(
-            Enumerable.Range(0, options.Nodes).Select(_ => Preload.TryCreateAsync()));
-        var walDisks = await Task.WhenAll(
-            Enumerable.Range(0, options.Nodes).Select(_ => SmallDisk.TryMountAsync(WalDiskSize)));
+        using var hosts = await DatabaseHosts.CreateAsync(options, show);
         await using var archive = await WalArchive.CreateAsync();
-        using var witness = !options.HasWitness ? null : await WitnessNode.CreateAsync(
-            options.Nodes, network?.PlaceOf(options.Nodes - 1) ?? ServerPlace.Loopback);
-        await using var cluster = await ManagedCluster.StartAsync(
-            options.Nodes - (witness is null ? 0 : 1),
-            server => Configure(server, disks[server.NodeId - 1], archive, witness, options),
-            placeOf: network is null ? null : id => network.PlaceOf(id - 1),
-            walDiskOf: id => walDisks[id - 1], hasDefaults: true);
-        await cluster.Servers[1].ExecuteAsync(
-            $"SELECT pgraft_configure_failover('{options.Database}')");
-        await (witness?.JoinAsync(cluster.Servers[1]) ?? Task.CompletedTask);
+        await using var cluster = await ManagedCluster.InitAsync(
+            options.Nodes - (options.HasWitness ? 1 : 0),
+            server => Configure(server, hosts, archive, options),
+            placeOf: hosts.PlaceOf, walDiskOf: hosts.WalDiskOf, hasDefaults: true);
+        using var witness = !options.HasWitness ? null : new WitnessNode(
+            await TestRun.NewDirectoryAsync("witness"), hosts.PlaceOf(options.Nodes));
+        await (witness?.JoinAsync(cluster.Program!) ?? Task.CompletedTask);
         await using var replicas = new TestCluster();
         foreach (int id in Enumerable.Range(options.Nodes + 1, options.Replicas))
         {
-            await ReadReplica.AddAsync(
-                replicas, cluster.Servers[1], id,
-                server => Configure(server, null, archive, witness, options),
-                network?.PlaceOf(id - 1));
+            await ReadReplica.JoinAsync(
+                replicas, cluster, id, server => Configure(server, hosts, archive, options),
+                hosts.PlaceOf(id));
         }
 
-        var faults = new DatabaseFaults(cluster, network, disks, walDisks, archive, options)
+        await Poll.UntilAsync("the mode is set", () => cluster.Servers[1].ScalarAsync<bool>(
+            $"SELECT pgraft_configure_failover('{options.Database}')"));
+
+        // The run has copied the first data directory, and moved WAL, without a flush.
+        await Task.WhenAll(cluster.Servers.Servers.Select(s => hosts.FlushAsync(s.NodeId)));
+        var faults = new DatabaseFaults(cluster, hosts, archive, options)
         {
             Witness = witness,
             Replicas = replicas.Servers,
         };
         var run = new DatabaseRun(options, cluster, faults, archive, show);
         await run.RunAsync();
+        run.JudgeControls(hosts.Powered);
         return run.Report();
     }
 
-    // Without syncs none can hang. Recycled WAL takes little of a disk that is to run full.
+    // Recycled WAL takes little of a disk that is to run full.
     private static void Configure(
-        TestServer server, Preload? disk, WalArchive archive, WitnessNode? witness,
-        ChaosOptions options)
+        TestServer server, DatabaseHosts hosts, WalArchive archive, ChaosOptions options)
     {
         if (options.HasConsumers)
         {
@@ -97,7 +86,6 @@ internal sealed class DatabaseRun(
             server.Settings["pgraft.zone"] = id > options.Nodes && id % 2 == 0 ? "z2" : $"z{id}";
         }
 
-        witness?.ShareSecretWith(server);
         if (server.NodeId == 1)
         {
             WalArchive.MakeSegmentsSmallAsync(server).GetAwaiter().GetResult();
@@ -105,11 +93,8 @@ internal sealed class DatabaseRun(
 
         archive.Serve(server);
         server.Settings["max_wal_size"] = "96MB";
-        if (disk is not null)
-        {
-            server.BinDirectory = disk.BinDirectory;
-            server.Settings["fsync"] = "on";
-        }
+        server.Settings["fsync"] = "on";
+        server.BinDirectory = hosts.PreloadOf(server.NodeId)?.BinDirectory ?? server.BinDirectory;
     }
 
     private async Task RunAsync()
@@ -289,6 +274,22 @@ internal sealed class DatabaseRun(
         {
             _violations.Add($"node {primary.NodeId} lacks {_lost} acknowledged rows");
             _violations.AddRange(lost.Take(MostShown).Select(row => row.ToString()));
+        }
+    }
+
+    // The kernel may write a file at any time, so a few can survive.
+    private void JudgeControls(IReadOnlyList<PoweredHost> hosts)
+    {
+        int written = hosts.Sum(host => host.Controls);
+        int lost = hosts.Sum(host => host.LostControls);
+        if (written > 0)
+        {
+            show($"unflushed files that power failures have lost: {lost} of {written}");
+        }
+
+        if (lost * 4 < written * 3)
+        {
+            _violations.Add("the power failures prove nothing: too many unflushed files survived");
         }
     }
 

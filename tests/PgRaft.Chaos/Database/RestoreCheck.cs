@@ -82,9 +82,9 @@ internal sealed class RestoreCheck(WalArchive archive, TestServer backup, string
     private async Task RestoreAsync(int timeline)
     {
         await File.WriteAllTextAsync(Path.Combine(backup.DataDirectory, "recovery.signal"), "");
-        await File.WriteAllTextAsync(
-            Path.Combine(backup.DataDirectory, "postgresql.auto.conf"), "");
-        backup.SettingsFile = "test.conf";
+
+        // It is no member. Its own settings take the place of postgresql.auto.conf.
+        await File.WriteAllTextAsync(backup.MemberSettingsFile, "");
         backup.Settings["shared_preload_libraries"] = "''";
         backup.Settings["shared_buffers"] = "128MB";
         backup.Settings["restore_command"] = archive.RestoreCommand;

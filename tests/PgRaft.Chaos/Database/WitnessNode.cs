@@ -1,11 +1,14 @@
-// The witness of a chaos run: the compiled program, on a host of its own if there are any.
+// The witness of a chaos run, added by "pgraft join --witness", on a host of its own if there are
+// any.
 // Threading: one task. Failure: a command that fails throws.
 using System.Globalization;
 using PgRaft.Harness;
 
 namespace PgRaft.Chaos.Database;
 
-internal sealed class WitnessNode(string directory, int nodeId, ServerPlace place) : IDisposable
+/// <param name="root">Has its log, which a power failure must not take.</param>
+/// <param name="place">Its host.</param>
+internal sealed class WitnessNode(string root, ServerPlace place) : IDisposable
 {
     public ServerPlace Place => place;
 
@@ -13,48 +16,40 @@ internal sealed class WitnessNode(string directory, int nodeId, ServerPlace plac
 
     public int Pid { get; private set; }
 
-    public string LogFile => $"{directory}/witness.log";
+    public string LogFile => $"{root}/witness.log";
 
-    private string Secret => $"{directory}/secret";
+    private string Volume => place.Volume ?? root;
 
-    public static async Task<WitnessNode> CreateAsync(int nodeId, ServerPlace place)
+    private string Home => $"{Volume}/witness";
+
+    public async Task JoinAsync(ProgramSetup cluster)
     {
-        string directory = $"{await TestRun.NewDirectoryAsync("witness")}/w";
-        Directory.CreateDirectory(directory);
-        var witness = new WitnessNode(directory, nodeId, place);
-        await File.WriteAllTextAsync(witness.Secret, Guid.NewGuid().ToString());
-        File.SetUnixFileMode(witness.Secret, UnixFileMode.UserRead);
-        await Command.GiveToServerUserAsync(directory);
-        return witness;
-    }
+        var result = await ProgramSetup.TryRunAsync(
+            place, TestRun.BinDirectory,
+            [
+                .. cluster.JoinArguments, "--witness", "--address", place.Address,
+                "--raft-port", Port.ToString(CultureInfo.InvariantCulture), "-D", Home,
+            ]);
+        if (result.Status != 0)
+        {
+            throw new InvalidOperationException($"The witness does not join: {result.Output}");
+        }
 
-    /// <summary>It has no database by which it could prove that it is a member.</summary>
-    public void ShareSecretWith(TestServer server) =>
-        (server.Settings["pgraft.auth_enabled"], server.Settings["pgraft.cluster_secret_file"]) =
-            ("on", $"'{Secret}'");
-
-    public async Task JoinAsync(TestServer member)
-    {
-        string common = await member.ScalarAsync<string>("""
-            SELECT string_agg(format('%s = %L', name, setting), E'\n') FROM pg_settings
-            WHERE name ~ '^pgraft.(cluster_|auth_|election_|heartbeat_)'
-            """);
-        await File.WriteAllTextAsync(
-            $"{directory}/witness.conf",
-            $"{common}\npgraft.node_id = {nodeId}\npgraft.address = '{place.Address}'\n"
-                + $"pgraft.port = {Port}\n");
+        // The one that the program has started logs to its own disk.
+        Pid = ServerProcesses.ServersBelow(Volume).Single();
+        await EndAsync("-TERM");
         await StartAsync();
-        await Poll.UntilAsync("the witness is added", () => member.ScalarAsync<bool>(
-            "SELECT pgraft_add_node($1, $2, $3)", nodeId, place.Address, Port));
     }
 
     public async Task StartAsync()
     {
-        string host = place.NetworkNamespace is { } name ? $"ip netns exec {name}" : "";
+        string host = place.NetworkNamespace is { } name
+            ? $"nsenter --net={ServerPlace.FileOf(name)}"
+            : "";
         Pid = int.Parse(
             await Command.RunAsync(
                 "sh", "-c", $"{host} \"$0\" witness -D \"$1\" >>\"$2\" 2>&1 & echo $!",
-                $"{TestRun.BinDirectory}/pgraft", directory, LogFile),
+                $"{TestRun.BinDirectory}/pgraft", Home, LogFile),
             CultureInfo.InvariantCulture);
     }
 
@@ -64,5 +59,5 @@ internal sealed class WitnessNode(string directory, int nodeId, ServerPlace plac
         await Poll.UntilAsync("the witness ends", () => !Directory.Exists($"/proc/{Pid}/cwd/."));
     }
 
-    public void Dispose() => ServerProcesses.KillBelow(Path.GetDirectoryName(directory)!);
+    public void Dispose() => ServerProcesses.KillBelow(Volume);
 }

@@ -39,6 +39,14 @@ internal sealed class NodeNetwork(HostNetwork hosts) : IDisposable
     /// <summary>Where the server of a slot (0, 1, …) lives.</summary>
     public ServerPlace PlaceOf(int slot) => hosts.PlaceOf(slot + 1);
 
+    /// <summary>A slot's namespace, as the link /proc/PID/ns/net names it.</summary>
+    public async Task<string> NamespaceOfAsync(int slot) =>
+        (await hosts.RunOnAsync(slot + 1, "readlink /proc/self/ns/net")).Trim();
+
+    /// <summary>Pulls a slot's cable, or plugs it in.</summary>
+    public Task ConnectAsync(int slot, bool isConnected) =>
+        hosts.ConnectAsync(slot + 1, isConnected);
+
     /// <summary>Replaces the rules of a slot's packet filter.</summary>
     public Task SetRulesAsync(int slot, string rules) =>
         hosts.RunOnAsync(slot + 1, $"iptables-restore --wait=5 <<'RULES'\n{rules}RULES\n");
