@@ -27,6 +27,7 @@
 
 #include "replication/walreceiver.h"
 #include "slots/slots.h"
+#include "sql/connection.h"
 
 /* As DatabaseOptions.cs writes it. */
 #define PLACEHOLDER PGRAFT_TOKEN_OPTION "unknown"
@@ -116,11 +117,22 @@ require_present_role(const char *conninfo)
 static WalReceiverConn *
 connect_with_secrets(const char *conninfo, PGRAFT_CONNECT_PARAMETERS)
 {
+	WalReceiverConn *connection;
+	char	  **own_environment;
+
 	if (MyBackendType == B_WAL_RECEIVER)
 		require_present_role(conninfo);
 	asks_for_slots = strstr(conninfo, PLACEHOLDER) != NULL && slots_option()[0] != '\0';
-	return next_connect(MyBackendType == B_WAL_RECEIVER || pgraft_is_slot_sync() ?
-						with_secrets(conninfo) : conninfo, PGRAFT_CONNECT_ARGUMENTS);
+	if ((MyBackendType != B_WAL_RECEIVER && !pgraft_is_slot_sync()) ||
+		(!pgraft_manage_replication && strstr(conninfo, PLACEHOLDER) == NULL))
+		return next_connect(conninfo, PGRAFT_CONNECT_ARGUMENTS);
+
+	/* An error ends these processes, so it need not put the environment back. */
+	conninfo = with_secrets(conninfo);
+	own_environment = pgraft_swap_environment(pgraft_environment_for(conninfo));
+	connection = next_connect(pgraft_without_home_files(conninfo), PGRAFT_CONNECT_ARGUMENTS);
+	(void) pgraft_swap_environment(own_environment);
+	return connection;
 }
 
 /* For pg_stat_wal_receiver, which monitoring roles read.  PostgreSQL masks only passwords. */

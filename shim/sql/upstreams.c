@@ -8,11 +8,10 @@
  * and as pg_rewind would, before a failover needs it.  And a server does not replay the
  * WAL of one that allows more connections, workers or locks than itself.
  *
- * Why it is hard: the owner of the database "postgres" can give every session there
- * settings of their own, such as a search_path with their functions, which would run as
- * the replication role.  Options of the connection come before those.  And the functions
- * that PostgreSQL has for its WAL receiver wait for as long as it takes; its library brings
- * libpq along, which is used directly.
+ * Why it is hard: the functions that PostgreSQL has for its WAL receiver wait for as long as
+ * it takes; its library brings libpq along, which is used directly.  And libpq tells why a
+ * connection has failed only in words.  So it is made to speak English, and to include the
+ * SQLSTATE of the other server, whose language may be any.
  *
  * Threading: the main thread of a backend, which waits on its latch, for a limited time.
  * Only the lookup of a host name cannot be cancelled.
@@ -22,12 +21,14 @@
 #include "sql/sql.h"
 
 #include <dlfcn.h>
+#include <locale.h>
 #include <poll.h>
 
 #include "access/twophase.h"
 #include "postmaster/interrupt.h"
 #include "replication/walsender.h"
 #include "slots/slots.h"
+#include "sql/connection.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
@@ -41,19 +42,17 @@
 #define POLLING_WRITING 2
 #define POLLING_OK 3
 #define RESULT_HAS_ROWS 2
+#define ERRORS_DEFAULT 1
+#define ERRORS_VERBOSE 2
+
+/* In a verbose error it follows the severity. */
+#define SQLSTATE_IN_TEXT(code) ":  " code ": "
 
 #define CONNECT_LIMIT_MS 2000
 #define QUERY_LIMIT_MS 5000
 
 /* Beyond the kernel's next tick, so that the wait need not set a hardware timer. */
 #define PROMPT_MS 10
-
-/* A primary without a permit lets only readers in, and a standby is not serializable. */
-#define SESSION_OPTIONS \
-	"-c search_path=pg_catalog,pg_temp -c role=none -c local_preload_libraries= " \
-	"-c default_transaction_read_only=on -c default_transaction_isolation=read\\\\ committed " \
-	"-c statement_timeout=4s -c lock_timeout=0 -c idle_session_timeout=0 " \
-	"-c client_min_messages=error"
 
 /* The functions that pg_rewind calls and the role may not, and the role; or no row. */
 #define MISSING_GRANTS \
@@ -80,6 +79,7 @@ typedef struct Libpq
 	int			(*status) (const void *connection);
 	int			(*socket) (const void *connection);
 	char	   *(*error) (const void *connection);
+	int			(*set_verbosity) (void *connection, int verbosity);
 	void		(*finish) (void *connection);
 	int			(*send) (void *connection, const char *query);
 	int			(*consume) (void *connection);
@@ -112,6 +112,7 @@ find_libpq(Libpq *libpq)
 		{&libpq->start, "PQconnectStart"}, {&libpq->poll, "PQconnectPoll"},
 		{&libpq->status, "PQstatus"}, {&libpq->socket, "PQsocket"},
 		{&libpq->error, "PQerrorMessage"}, {&libpq->finish, "PQfinish"},
+		{&libpq->set_verbosity, "PQsetErrorVerbosity"},
 		{&libpq->send, "PQsendQuery"}, {&libpq->consume, "PQconsumeInput"},
 		{&libpq->is_busy, "PQisBusy"}, {&libpq->result, "PQgetResult"},
 		{&libpq->result_status, "PQresultStatus"}, {&libpq->rows, "PQntuples"},
@@ -163,20 +164,64 @@ wait_for(const Libpq *libpq, int event, int64 deadline_ns)
 	}
 }
 
+/* The first step of a connection, or with a NULL string the next; returns libpq's state. */
+static int
+step_to_connect(Libpq *libpq, const char *conninfo, char **environment)
+{
+	locale_t	english = newlocale(LC_ALL_MASK, "C", (locale_t) 0);
+	locale_t	own_locale = uselocale(english);
+	char	  **own_environment = pgraft_swap_environment(environment);
+	int			state;
+
+	if (conninfo != NULL)
+	{
+		libpq->connection = libpq->start(conninfo);
+		(void) libpq->set_verbosity(libpq->connection, ERRORS_VERBOSE);
+		state = libpq->status(libpq->connection) == CONNECTION_IS_BAD ? POLLING_FAILED : POLLING_WRITING;
+	}
+	else if ((state = libpq->poll(libpq->connection)) == POLLING_OK)
+		(void) libpq->set_verbosity(libpq->connection, ERRORS_DEFAULT);
+	(void) pgraft_swap_environment(own_environment);
+	(void) uselocale(own_locale);
+	if (english != (locale_t) 0)
+		freelocale(english);
+	return state;
+}
+
+/* Removes what only a verbose error has: the SQLSTATE, and the place in PostgreSQL's source. */
+static char *
+without_verbosity(char *error)
+{
+	char	   *at;
+
+	while ((at = strstr(error, "\nLOCATION:  ")) != NULL)
+	{
+		const char *rest = strchrnul(at + 1, '\n');
+
+		memmove(at, rest, strlen(rest) + 1);
+	}
+	for (at = error; (at = strstr(at, ":  ")) != NULL;)
+	{
+		at += strlen(":  ");
+		if (strspn(at, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == 5 && strncmp(at + 5, ": ", 2) == 0)
+			memmove(at, at + 7, strlen(at + 7) + 1);
+	}
+	return error;
+}
+
 /* Replaces the connection; returns why that failed, or NULL. */
 static char *
 connect_to(Libpq *libpq, const char *conninfo)
 {
+	char	  **environment = pgraft_environment_for(conninfo);
 	int64		deadline_ns;
-	int			state = POLLING_WRITING;
+	int			state;
 
 	CHECK_FOR_INTERRUPTS();
 	disconnect(libpq);
-	libpq->connection = libpq->start(conninfo);
+	state = step_to_connect(libpq, pgraft_without_home_files(conninfo), environment);
 	libpq->is_answered = false;
 	deadline_ns = pgraft_now_ns() + CONNECT_LIMIT_MS * INT64CONST(1000000);
-	if (libpq->status(libpq->connection) == CONNECTION_IS_BAD)
-		state = POLLING_FAILED;
 	while (state != POLLING_OK && state != POLLING_FAILED)
 	{
 		if (!wait_for(libpq, state == POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,
@@ -186,9 +231,9 @@ connect_to(Libpq *libpq, const char *conninfo)
 			return psprintf("it did not accept a connection within %d ms", CONNECT_LIMIT_MS);
 		}
 		libpq->is_answered |= state == POLLING_READING;
-		state = libpq->poll(libpq->connection);
+		state = step_to_connect(libpq, NULL, environment);
 	}
-	return state == POLLING_OK ? NULL : pchomp(libpq->error(libpq->connection));
+	return state == POLLING_OK ? NULL : without_verbosity(pchomp(libpq->error(libpq->connection)));
 }
 
 /* Returns why the query failed, or NULL. */
@@ -277,32 +322,30 @@ check_slots(const Libpq *libpq, int32 node_id, PgraftFinding *finding)
 	return 1;
 }
 
-/* The same server for a session.  Of two values of a parameter the later counts. */
+/* For a connection that has failed; database is as pg_hba.conf names it. */
 static char *
-as_client(const char *conninfo, const char *options)
+advice_to_connect(const Libpq *libpq, int32 node_id, const char *database)
 {
-	bool		has_transaction_timeout = GetConfigOption("transaction_timeout", true, false) != NULL;
+	const char *error = libpq->error(libpq->connection);
 
-	return psprintf("%s replication=false dbname=postgres client_encoding=SQL_ASCII options='%s%s %s'",
-					conninfo, SESSION_OPTIONS,
-					has_transaction_timeout ? " -c transaction_timeout=0" : "", options);
-}
-
-/* libpq does not tell the cause of a failure but in words, which may be translated. */
-static char *
-advice_to_follow(const Libpq *libpq, int32 node_id, const char *error)
-{
+	if (strstr(error, SQLSTATE_IN_TEXT("53300")) != NULL && strstr(error, "max_wal_senders") != NULL)
+		return psprintf("Node %d has no free WAL sender. Raise \"max_wal_senders\" on all servers.", node_id);
+	if (strstr(error, SQLSTATE_IN_TEXT("53300")) != NULL)
+		return psprintf("Node %d has no free connection. pgraft may use all but one of \"superuser_reserved_connections\": raise that and \"max_connections\" on all servers, and set no connection limit for its role or for the database \"postgres\".",
+						node_id);
+	/* After a wrong password libpq may try again without TLS, which pg_hba.conf refuses. */
+	if (strstr(error, SQLSTATE_IN_TEXT("28P01")) != NULL || strstr(error, "no password supplied") != NULL)
+		return "The password file in \"pgraft.replication_conninfo\" must exist on this server, have mode 0600, and contain the role's password. If it names none, PGPASSWORD in the server's environment counts.";
 	if (strstr(error, "invalid connection option") != NULL || strstr(error, "certificate") != NULL)
-		return "Correct \"pgraft.replication_conninfo\" on this server, and the files that it names.";
+		return "Correct \"pgraft.replication_conninfo\" on this server, and the files that it names. For those that it does not name, libpq may take ~/.postgresql/root.crt and postgresql.crt.";
 	if (!libpq->is_answered)
 		return psprintf("On node %d, check \"listen_addresses\", \"pgraft.replication_address\" and the firewall.",
 						node_id);
-	/* After a wrong password libpq may try again without TLS, which pg_hba.conf refuses. */
-	if (strstr(error, "password authentication failed") != NULL ||
-		(strstr(error, "password") != NULL && strstr(error, "pg_hba.conf") == NULL))
-		return "The password file in \"pgraft.replication_conninfo\" must exist on this server, have mode 0600, and contain the role's password.";
-	return psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"replication\" from this server, and the role needs the attribute REPLICATION.",
-					node_id);
+	if (strstr(error, SQLSTATE_IN_TEXT("28000")) == NULL && strstr(error, SQLSTATE_IN_TEXT("42501")) == NULL)
+		return psprintf("See the server log of node %d.", node_id);
+	return psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"%s\" from this server, and the role needs %s.",
+					node_id, database,
+					strcmp(database, "replication") == 0 ? "the attribute REPLICATION" : "the privilege CONNECT on it");
 }
 
 static void
@@ -329,19 +372,18 @@ try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *f
 			.severity = "critical",
 			.text = psprintf("this server could not follow node %d if that became the primary: %s",
 							 node_id, error),
-			.advice = advice_to_follow(libpq, node_id, error)
+			.advice = advice_to_connect(libpq, node_id, "replication")
 		};
 		add_result(results, node_id, libpq->is_answered ? PGRAFT_REACH_REFUSED : PGRAFT_REACH_NONE, error);
 		return 1;
 	}
-	if ((error = connect_to(libpq, as_client(conninfo, ""))) != NULL)
+	if ((error = connect_to(libpq, pgraft_as_session(conninfo, ""))) != NULL)
 		findings[0] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
 			.text = psprintf("this server could not be rewound or copied from node %d if that became the primary: %s",
 							 node_id, error),
-			.advice = psprintf("On node %d, pg_hba.conf must let the role of \"pgraft.replication_conninfo\" connect to the database \"postgres\" from this server, and the role needs the privilege CONNECT on it.",
-							   node_id)
+			.advice = advice_to_connect(libpq, node_id, "postgres")
 		};
 	count = error != NULL ? 1 : check_in_session(libpq, node_id, findings, &higher_limits);
 	if (higher_limits != NULL)
@@ -413,7 +455,7 @@ pgraft_ask_upstream(const char *conninfo, const char *options, const char *query
 		if (connected_to != NULL)
 			pfree(connected_to);
 		connected_to = MemoryContextStrdup(TopMemoryContext, conninfo);
-		error = connect_to(&libpq, as_client(conninfo, options));
+		error = connect_to(&libpq, pgraft_as_session(conninfo, options));
 	}
 	if (error != NULL || (error = ask(&libpq, query, &row)) != NULL)
 		disconnect(&libpq);

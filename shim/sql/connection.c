@@ -1,0 +1,199 @@
+/*
+ * connection.c
+ *	  How this server connects to another: as a standby, and for pgraft's own sessions.  The
+ *	  program follows the same rules (OwnConnections.cs), and a test compares the two.
+ *
+ * Why it is hard: libpq fills every gap of a connection string from the environment and the
+ * home directory, which are meant for the administrator's clients or an archive_command.  The
+ * connections of the role that the program makes need nothing from there.  A cluster that was
+ * set up by hand may rely on it to log in, and loses only what would lead elsewhere.
+ *
+ * On the other server, the owner of the database "postgres" can give every session settings
+ * of their own, such as a search_path with their functions, which would run as the replication
+ * role.  Options of the connection come before those.  And the application may have taken all
+ * connections there.
+ *
+ * Threading: a process with one thread, because its environment is replaced for a moment.
+ *
+ * On failure: only memory can run out.
+ */
+#include "sql/connection.h"
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "libpq/libpq-be.h"
+#include "utils/syscache.h"
+
+extern char **environ;
+
+#define OWN_ROLE "pgraft_replicator"
+
+/* This role proves the server by its password, and has no certificate.  Such a file cannot exist. */
+#define NO_HOME_FILES "sslcert=/dev/null/none sslrootcert=/dev/null/none gssencmode=disable"
+
+static const char *const session_settings[] = {
+	"search_path=pg_catalog,pg_temp", "role=none", "local_preload_libraries=",
+	"default_transaction_isolation=read committed", "synchronous_commit=on",
+	"statement_timeout=0", "lock_timeout=0", "idle_session_timeout=0",
+	"idle_in_transaction_session_timeout=0", "exit_on_error=off", "client_min_messages=notice",
+	"jit=off", "datestyle=iso,mdy", "intervalstyle=postgres", "bytea_output=hex",
+	"standard_conforming_strings=on", "quote_all_identifiers=off", "array_nulls=on",
+	"transform_null_equals=off", "pgraft.read_consistency=off"
+};
+
+/* Beginnings of the names of libpq's variables.  No connection of pgraft takes these, */
+static const char *const foreign_variables[] = {
+	"PGHOST", "PGPORT", "PGDATABASE", "PGOPTIONS", "PGAPPNAME", "PGTARGETSESSIONATTRS",
+	"PGLOADBALANCEHOSTS", "PGCLIENTENCODING", "PGDATESTYLE", "PGTZ", "PGGEQO"
+};
+
+/* and those of its own role take none of these either. */
+static const char *const login_variables[] = {
+	"PGUSER", "PGPASS", "PGSERVICE", "PGSSL", "PGREQUIRE", "PGCHANNELBINDING", "PGGSS", "PGKRB",
+	"PGCONNECT_TIMEOUT", "PGMINPROTOCOLVERSION", "PGMAXPROTOCOLVERSION"
+};
+
+/* What PostgreSQL keeps free at a login, and how much of it pgraft leaves.  The second came with 16. */
+static struct
+{
+	const char *setting;
+	int			left;
+	int		   *variable;		/* NULL = it has its own value */
+	int			own_value;
+}			reserves[] = {
+	{.setting = "superuser_reserved_connections", .left = 1}, {.setting = "reserved_connections", .left = 0}
+};
+
+/* A certificate that is to be verified needs its authority, wherever that is. */
+static bool
+is_self_contained(const char *conninfo)
+{
+	return strstr(psprintf(" %s ", conninfo), " user=" OWN_ROLE " ") != NULL && strstr(conninfo, "verify-") == NULL;
+}
+
+static bool
+begins_with_any(const char *text, const char *const *beginnings, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		if (strncmp(text, beginnings[i], strlen(beginnings[i])) == 0)
+			return true;
+	return false;
+}
+
+/*
+ * The environment in which libpq is to make that connection.  PGPASSWORD would come before a
+ * password file that the string names.
+ */
+char	  **
+pgraft_environment_for(const char *conninfo)
+{
+	bool		has_own_login = is_self_contained(conninfo);
+	size_t		count = 0;
+	char	  **kept;
+
+	while (environ[count] != NULL)
+		count++;
+	kept = palloc0(sizeof(char *) * (count + 1));
+	count = 0;
+	for (char **variable = environ; *variable != NULL; variable++)
+		if (!begins_with_any(*variable, foreign_variables, lengthof(foreign_variables)) &&
+			!(has_own_login && begins_with_any(*variable, login_variables, lengthof(login_variables))) &&
+			!(strstr(conninfo, "passfile") != NULL && strstr(*variable, "PGPASSWORD=") == *variable))
+			kept[count++] = *variable;
+	return kept;
+}
+
+/*
+ * Returns the environment that the process had, which the caller puts back in the same way.
+ */
+char	  **
+pgraft_swap_environment(char **next)
+{
+	char	  **previous = environ;
+
+	environ = next;
+	return previous;
+}
+
+/*
+ * Of two values of a parameter the later counts, so this only fills gaps.
+ */
+const char *
+pgraft_without_home_files(const char *conninfo)
+{
+	return is_self_contained(conninfo) ? psprintf(NO_HOME_FILES " %s", conninfo) : conninfo;
+}
+
+/*
+ * The same server for a session.  A primary without a permit lets only readers in.
+ */
+char *
+pgraft_as_session(const char *conninfo, const char *options)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	appendStringInfo(&text, "%s replication=false dbname=postgres client_encoding=SQL_ASCII options='", conninfo);
+	for (size_t i = 0; i < lengthof(session_settings); i++)
+	{
+		appendStringInfoString(&text, " -c ");
+		for (const char *c = session_settings[i]; *c != '\0'; c++)
+			appendStringInfo(&text, *c == ' ' ? "\\\\%c" : "%c", *c);
+	}
+	if (GetConfigOption("transaction_timeout", true, false) != NULL)
+		appendStringInfoString(&text, " -c transaction_timeout=0");
+	appendStringInfo(&text, " -c default_transaction_read_only=on -c statement_timeout=4s -c client_min_messages=error %s'",
+					 options);
+	return text.data;
+}
+
+/* The session shows the true settings. */
+static void
+restore_reserved_connections(XactEvent event, void *arg)
+{
+	for (size_t i = 0; i < lengthof(reserves); i++)
+	{
+		if (reserves[i].variable != NULL)
+			*reserves[i].variable = reserves[i].own_value;
+		reserves[i].variable = NULL;
+	}
+}
+
+static void
+lower_reserved_connections(void)
+{
+	int			count;
+	struct config_generic **settings = pgraft_all_settings(&count);
+
+	RegisterXactCallback(restore_reserved_connections, NULL);
+	for (int at = 0; at < count; at++)
+		for (size_t i = 0; i < lengthof(reserves); i++)
+			if (strcmp(settings[at]->name, reserves[i].setting) == 0)
+			{
+				reserves[i].variable = ((struct config_int *) settings[at])->variable;
+				reserves[i].own_value = *reserves[i].variable;
+				*reserves[i].variable = Min(reserves[i].own_value, reserves[i].left);
+			}
+}
+
+/*
+ * After the authentication of a session of pgraft's: it may take the reserved connections but the
+ * last, which stays for the administrator.  PostgreSQL has a role for this only from 16 on, and
+ * then only for connections that an existing cluster has not reserved.  So the two settings that
+ * PostgreSQL is about to check are lowered in this process, until the login ends.
+ */
+void
+pgraft_admit_to_reserved_connections(const Port *port)
+{
+	HeapTuple	role;
+	bool		is_own;
+
+	if (port->application_name == NULL || strncmp(port->application_name, "pgraft", strlen("pgraft")) != 0 ||
+		!HeapTupleIsValid(role = SearchSysCache1(AUTHNAME, CStringGetDatum(port->user_name))))
+		return;
+	is_own = ((Form_pg_authid) GETSTRUCT(role))->rolreplication || pgraft_is_join_token(port->user_name);
+	ReleaseSysCache(role);
+	if (is_own)
+		lower_reserved_connections();
+}
