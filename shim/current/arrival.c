@@ -104,20 +104,24 @@ after_command(PgraftSequel next)
 		before_reading();
 }
 
-/* Whether an error says that something is not in the catalog, or not allowed by it. */
+/*
+ * Whether newer data might have avoided an error.  Syntax is the same everywhere, and the other
+ * exceptions tell of the connection, the session's own objects, the transaction or the server.
+ */
 static bool
-is_of_catalog(const char *fields, size_t length)
+may_be_stale(const char *fields, size_t length)
 {
+	static const char *const exceptions[] = {"42601", "08", "25", "26", "34", "3B", "40", "53", "57", "58"};
 	bool		is_error = false;
 
 	for (const char *field = fields; field < fields + length && *field != '\0'; field += strlen(field) + 1)
 	{
 		is_error |= strcmp(field, "VERROR") == 0;
-		if (field[0] == PG_DIAG_SQLSTATE)
-			return is_error && strcmp(field, "C42601") != 0 &&
-				(strncmp(field, "C42", 3) == 0 || strncmp(field, "C3F", 3) == 0);
+		for (size_t i = 0; field[0] == PG_DIAG_SQLSTATE && i < lengthof(exceptions); i++)
+			if (strncmp(field + 1, exceptions[i], strlen(exceptions[i])) == 0)
+				return false;
 	}
-	return false;
+	return is_error;
 }
 
 static void
@@ -130,8 +134,8 @@ add_field(StringInfo fields, char code, const char *text)
 }
 
 /*
- * Names are looked up before any hook can refuse the statement.  On a server that is behind,
- * "does not exist" would be a stale answer.
+ * Names are looked up and literals converted before any hook can refuse the statement.  On a
+ * server that is behind, "does not exist" or "invalid input value" would be a stale answer.
  */
 static int
 put_error(const char *fields, size_t length)
@@ -139,7 +143,7 @@ put_error(const char *fields, size_t length)
 	const PgraftRefusal *refusal = pgraft_find_refusal();
 	StringInfoData own;
 
-	if (refusal == NULL || !is_of_catalog(fields, length))
+	if (refusal == NULL || !may_be_stale(fields, length))
 		return next_methods->putmessage(PGRAFT_ERROR_RESPONSE, fields, length);
 	initStringInfo(&own);
 	add_field(&own, PG_DIAG_SEVERITY, "ERROR");

@@ -21,14 +21,13 @@
 #include "libpq/auth.h"
 #include "libpq/libpq.h"
 #include "replication/walsender.h"
+#include "sql/connection.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "tcop/utility.h"
-#include "utils/inval.h"
 #include "utils/resowner.h"
-#include "utils/snapmgr.h"
 
-#define SETTING "pgraft.read_consistency"
+#define SETTING PGRAFT_CONSISTENCY
 
 enum
 {
@@ -36,6 +35,8 @@ enum
 };
 
 static int	consistency = CONSISTENCY_OFF;
+
+static bool is_standby_login = false;
 
 /* Of the transaction that runs, or is about to. */
 static bool has_tried = false;
@@ -67,23 +68,14 @@ void
 pgraft_catch_up(uint64 question)
 {
 	int			limit_ms = pgraft_request_timeout_ms;
-	PgraftPosition position;
 
 	wait.give_up_ms = pgraft_boot_ms() + (StatementTimeout > 0 ? Min(StatementTimeout, limit_ms) : limit_ms);
-	if (IsTransactionState())
-		InvalidateCatalogSnapshot();
 	HOLD_CANCEL_INTERRUPTS();
-	do
-	{
-		result = pgraft_ask_primary(&wait, question, &position);
-		question = PGRAFT_NEW_QUESTION;
-		if (result == PGRAFT_WAIT_DONE)
-			result = pgraft_await_replay(&wait, &position);
-	} while (result == PGRAFT_WAIT_NEW_EPOCH);
+	result = pgraft_await_primary(&wait, question);
+	if (result == PGRAFT_WAIT_DONE || result == PGRAFT_WAIT_PROMOTED)
+		pgraft_verify_login();
 	RESUME_CANCEL_INTERRUPTS();
 	has_tried = true;
-	if (IsTransactionState())
-		AcceptInvalidationMessages();
 }
 
 /* Why this transaction may not read on a standby; NULL = it may. */
@@ -105,8 +97,9 @@ pgraft_find_refusal(void)
 	};
 	static const PgraftRefusal behind = {
 		ERRCODE_T_R_SERIALIZATION_FAILURE,
-		"pgraft: this standby could not catch up with the primary in time", wait.reason,
-		"Try the transaction again, or on another server. \"pgraft.request_timeout\" limits the wait."
+		PGRAFT_NOT_CAUGHT_UP, wait.reason,
+		"Try the transaction again, or on another server. \"pgraft.request_timeout\" limits the wait. "
+		"To do without the primary, as for pgraft_failover(), first run: SET " SETTING " = off;"
 	};
 
 	if (consistency == CONSISTENCY_OFF)
@@ -124,14 +117,16 @@ require_current(void)
 {
 	const PgraftRefusal *refusal;
 
-	if (consistency == CONSISTENCY_OFF || (has_tried && result == PGRAFT_WAIT_DONE))
+	if (consistency == CONSISTENCY_OFF)
 		return;
 	if ((refusal = pgraft_find_refusal()) != NULL)
 		ereport(ERROR,
 				(errcode(refusal->sqlstate), errmsg("%s", refusal->message),
 				 refusal->detail != NULL ? errdetail("%s", refusal->detail) : 0,
 				 refusal->hint != NULL ? errhint("%s", refusal->hint) : 0));
-	pgraft_look_as_primary();
+	if (!has_tried || result != PGRAFT_WAIT_DONE)
+		pgraft_look_as_primary();
+	pgraft_verify_login();
 }
 
 static void
@@ -163,9 +158,13 @@ sequel_of(const PlannedStmt *planned, const char *query, const DestReceiver *des
 		PGRAFT_SEQUEL_STATEMENT : PGRAFT_SEQUEL_NONE;
 }
 
+/* Who may take a role is in the catalog, and the role outlasts the transaction. */
 static void
-refuse_imported_snapshot(const VariableSetStmt *set)
+check_set(const VariableSetStmt *set)
 {
+	if (set->kind == VAR_SET_VALUE &&
+		(pg_strcasecmp(set->name, "role") == 0 || pg_strcasecmp(set->name, "session_authorization") == 0))
+		require_current();
 	if (consistency == CONSISTENCY_CURRENT && set->kind == VAR_SET_MULTI &&
 		strcmp(set->name, "TRANSACTION SNAPSHOT") == 0)
 		ereport(ERROR,
@@ -184,7 +183,7 @@ process_utility(PlannedStmt *planned, const char *query, bool is_read_only_tree,
 
 	/* These show no data; and a session can still roll back, or do without the setting. */
 	if (IsA(statement, VariableSetStmt))
-		refuse_imported_snapshot((const VariableSetStmt *) statement);
+		check_set((const VariableSetStmt *) statement);
 	else if (!may_end_transaction && !IsA(statement, VariableShowStmt))
 		require_current();
 	if (may_end_transaction && context == PROCESS_UTILITY_TOPLEVEL)
@@ -199,13 +198,20 @@ at_transaction_event(XactEvent event, void *arg)
 {
 	if ((event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT) && !pq_is_reading_msg())
 		has_tried = false;
+	if (event == XACT_EVENT_PRE_COMMIT && is_standby_login && IsInitProcessingMode() &&
+		consistency == CONSISTENCY_CURRENT)
+		pgraft_end_login();
 }
 
-/* A procedure that commits or rolls back begins its next transaction at once. */
+/*
+ * A procedure that commits or rolls back begins its next transaction at once.  So does a login,
+ * if the database has triggers for it.
+ */
 static void
 at_release(ResourceReleasePhase phase, bool is_commit, bool is_top_level, void *arg)
 {
-	if (phase == RESOURCE_RELEASE_AFTER_LOCKS && is_top_level && ActivePortal != NULL &&
+	if (phase == RESOURCE_RELEASE_AFTER_LOCKS && is_top_level &&
+		(ActivePortal != NULL || (IsInitProcessingMode() && pgraft_has_login_triggers())) &&
 		CurrentResourceOwner == TopTransactionResourceOwner && !proc_exit_inprogress &&
 		pgraft_needs_catching_up())
 		pgraft_catch_up(PGRAFT_NEW_QUESTION);
@@ -231,10 +237,21 @@ install_in_session(void)
 	return true;
 }
 
+/* ALTER ROLE and ALTER DATABASE test the value that they store. */
+static bool
+check_consistency(int *value, void **extra, GucSource source)
+{
+	if (source == PGC_S_TEST && *value == CONSISTENCY_CURRENT)
+		pgraft_note_new_default();
+	return true;
+}
+
 /* Outside a transaction it is a reload, which comes between a message and its transaction. */
 static void
 assign_consistency(int value, void *extra)
 {
+	if (value == CONSISTENCY_OFF)
+		pgraft_forget_login();
 	if (value == CONSISTENCY_CURRENT && install_in_session() && consistency == CONSISTENCY_OFF &&
 		IsNormalProcessingMode() && !IsTransactionOrTransactionBlock() && RecoveryInProgress())
 		pgraft_catch_up(PGRAFT_NEW_QUESTION);
@@ -249,6 +266,13 @@ after_authentication(Port *port, int status)
 	pgraft_respond_if_asker(port);
 	if (consistency == CONSISTENCY_CURRENT)
 		(void) install_in_session();
+	if (am_walsender || status == STATUS_EOF)
+		return;
+	pgraft_admit_to_reserved_connections(port);
+	pgraft_guard_if_join_token(port);
+	if ((is_standby_login = RecoveryInProgress()))
+		pgraft_begin_login(port, status,
+						   pgraft_is_managed() && pgraft_asks_for_current(port, consistency == CONSISTENCY_CURRENT));
 }
 
 /*
@@ -265,8 +289,8 @@ pgraft_define_consistency(void)
 
 	DefineCustomEnumVariable(SETTING,
 							 "With current, a transaction on a standby sees every commit that was acknowledged before it began.",
-							 NULL, &consistency, CONSISTENCY_OFF, values, PGC_USERSET, 0, NULL,
-							 assign_consistency, NULL);
+							 NULL, &consistency, CONSISTENCY_OFF, values, PGC_USERSET, 0,
+							 check_consistency, assign_consistency, NULL);
 	if (given != NULL)
 		(void) set_config_option(SETTING, given, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, ERROR, false);
 	pgraft_define_position();

@@ -10,6 +10,9 @@
 
 #include "replication/replication.h"
 
+#define PGRAFT_CONSISTENCY "pgraft.read_consistency"
+#define PGRAFT_NOT_CAUGHT_UP "pgraft: this standby could not catch up with the primary in time"
+
 /* ---- position.c: what the primary says ---- */
 
 #define PGRAFT_POSITION_SETTING "pgraft.commit_position"
@@ -66,6 +69,7 @@ extern bool pgraft_futex_wait(uint32 *counter, uint32 seen, uint32 bits, int64 d
 extern PgraftWaitResult pgraft_nap(const PgraftWait *wait, long most_ms);
 extern PgraftWaitResult pgraft_nap_on(const PgraftWait *wait, uint32 *counter, uint32 seen);
 extern PgraftWaitResult pgraft_await_replay(PgraftWait *wait, const PgraftPosition *position);
+extern PgraftWaitResult pgraft_await_primary(PgraftWait *wait, uint64 question);
 
 /* ---- questions.c: how they share a question ---- */
 
@@ -118,6 +122,23 @@ extern bool pgraft_needs_catching_up(void);
 extern void pgraft_catch_up(uint64 question);
 extern void pgraft_forget_catching_up(void);
 extern const PgraftRefusal *pgraft_find_refusal(void);
+
+/* ---- login.c: the role, the database and the settings that a login has read ---- */
+
+extern bool pgraft_asks_for_current(const struct Port *port, bool is_default);
+extern void pgraft_begin_login(const struct Port *port, int status, bool is_current_reader);
+extern void pgraft_end_login(void);
+extern bool pgraft_has_login_triggers(void);
+extern void pgraft_forget_login(void);
+extern void pgraft_verify_login(void);
+
+/* ---- new_default.c: the setting of a role or a database reaches the standbys ---- */
+
+extern void pgraft_note_new_default(void);
+
+/* ---- join_tokens.c: a token counts only by current data ---- */
+
+extern void pgraft_guard_if_join_token(const struct Port *port);
 
 /* ---- arrival.c: the moment before a transaction ---- */
 

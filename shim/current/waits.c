@@ -16,7 +16,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "access/xact.h"
 #include "storage/pmsignal.h"
+#include "utils/inval.h"
+#include "utils/snapmgr.h"
 
 #define NS_PER_MS INT64CONST(1000000)
 #define NS_PER_SECOND INT64CONST(1000000000)
@@ -155,4 +158,28 @@ pgraft_await_replay(PgraftWait *wait, const PgraftPosition *position)
 		if (result != PGRAFT_WAIT_DONE)
 			return result;
 	}
+}
+
+/*
+ * Waits until this server shows every commit that was acknowledged before the question was sent.
+ * The catalog is current then; a snapshot that the caller has is not.
+ */
+PgraftWaitResult
+pgraft_await_primary(PgraftWait *wait, uint64 question)
+{
+	PgraftPosition position;
+	PgraftWaitResult result;
+
+	if (IsTransactionState())
+		InvalidateCatalogSnapshot();
+	do
+	{
+		result = pgraft_ask_primary(wait, question, &position);
+		question = PGRAFT_NEW_QUESTION;
+		if (result == PGRAFT_WAIT_DONE)
+			result = pgraft_await_replay(wait, &position);
+	} while (result == PGRAFT_WAIT_NEW_EPOCH);
+	if (IsTransactionState())
+		AcceptInvalidationMessages();
+	return result;
 }
