@@ -3,6 +3,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using PgRaft.Cli.Input;
+using PgRaft.Server.Database;
 
 namespace PgRaft.Cli.Cluster;
 
@@ -24,11 +25,12 @@ internal sealed record ReplicationLogin(string Password)
 
     /// <summary>For libpq.</summary>
     public static string ConnInfo(string passwordFile) =>
-        $"user={Role} passfile={Quote(passwordFile)} sslmode=require channel_binding=require";
+        $"user={Role} passfile={ConnInfoText.Quoted(passwordFile)} sslmode=require "
+        + "channel_binding=require";
 
     public static string ConnInfo(string passwordFile, Endpoint server) =>
-        $"{ConnInfo(passwordFile)} host={Quote(server.Host)} port={server.Port} connect_timeout=10 "
-        + "keepalives_idle=10 keepalives_interval=5 keepalives_count=6";
+        $"{ConnInfo(passwordFile)} host={ConnInfoText.Quoted(server.Host)} port={server.Port} "
+        + "connect_timeout=10 keepalives_idle=10 keepalives_interval=5 keepalives_count=6";
 
     /// <summary>What PostgreSQL stores of a password (RFC 5803), so that no log gets the password.
     /// </summary>
@@ -46,7 +48,4 @@ internal sealed record ReplicationLogin(string Password)
 
     public Session Open(Endpoint server, int seconds) =>
         Session.Open(server, Role, Password, seconds);
-
-    private static string Quote(string value) =>
-        $"'{value.Replace(@"\", @"\\").Replace("'", @"\'")}'";
 }

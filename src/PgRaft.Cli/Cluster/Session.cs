@@ -23,12 +23,6 @@ internal sealed class Session : IDisposable
 
     private const int MostConnectSeconds = 10;
 
-    // The owner of a database can give its sessions other values.
-    private const string OwnSettings = "-c search_path=pg_catalog,pg_temp -c role=none "
-        + "-c statement_timeout=0 -c idle_session_timeout=0 -c default_transaction_read_only=on "
-        + "-c idle_in_transaction_session_timeout=0 "
-        + @"-c default_transaction_isolation=read\ committed";
-
     private readonly NpgsqlDataSource _source;
     private readonly NpgsqlConnection _connection;
 
@@ -38,9 +32,12 @@ internal sealed class Session : IDisposable
         (settings.Host, settings.Port, settings.Database) = (server.Host, server.Port, "postgres");
         (settings.Timeout, settings.CancellationTimeout) =
             (Math.Min(seconds, MostConnectSeconds), -1);
-        (settings.ApplicationName, settings.Options) = ("pgraft", OwnSettings);
+        (settings.ApplicationName, settings.ClientEncoding) = ("pgraft", "UTF8");
+        settings.Options = $"{OwnConnections.Options} -c default_transaction_read_only=on";
+        settings.SslNegotiation = SslNegotiation.Postgres;
         (settings.Pooling, settings.IncludeErrorDetail) = (false, true);
         settings.GssEncryptionMode = GssEncryptionMode.Disable;
+        settings.Passfile = FindPasswordFile(OwnConnections.TakeCertificateVariables());
         _source = new NpgsqlSlimDataSourceBuilder(settings.ConnectionString)
             .EnableTransportSecurity()
             .UseSslClientAuthenticationOptionsCallback(tls => tls.CertificateChainPolicy = new()
@@ -54,6 +51,10 @@ internal sealed class Session : IDisposable
         try
         {
             _connection = _source.OpenConnection();
+            if (_connection.PostgreSqlVersion.Major >= OwnConnections.FirstWithTransactionTimeout)
+            {
+                Execute("SET transaction_timeout = 0");
+            }
         }
         catch (Exception e)
         {
@@ -151,4 +152,11 @@ internal sealed class Session : IDisposable
         _connection.Dispose();
         _source.Dispose();
     }
+
+    // Npgsql no longer sees HOME.
+    private static string? FindPasswordFile(Dictionary<string, string> taken) =>
+        (Environment.GetEnvironmentVariable("PGPASSFILE")
+            ?? $"{taken.GetValueOrDefault("HOME")}/.pgpass") is var file && File.Exists(file)
+            ? file
+            : null;
 }

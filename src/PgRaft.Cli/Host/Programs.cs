@@ -1,6 +1,7 @@
 // Runs other programs, without a shell, and without the caller's settings for libpq.
 // Threading: blocks the caller. Failure: CommandException with what the program has printed.
 using System.Diagnostics;
+using PgRaft.Cli.Cluster;
 
 namespace PgRaft.Cli.Host;
 
@@ -8,12 +9,10 @@ internal sealed record ProgramResult(int Status, string Output, string Errors);
 
 internal static class Programs
 {
-    // A server that is started keeps what its archive_command needs, such as PGBACKREST_STANZA.
-    private static readonly string[] HiddenVariables =
-    [
-        "PGRAFT_TOKEN", "PGDATA", "PGHOST", "PGHOSTADDR", "PGPORT", "PGUSER", "PGPASSWORD",
-        "PGDATABASE", "PGSERVICE", "PGOPTIONS", "PGTARGETSESSIONATTRS", "PGSSLROOTCERT",
-    ];
+    // The caller's login is not passed on. A server that is started, and a clone command, keep all
+    // else that they may need, such as PGBACKREST_STANZA.
+    private static readonly string[] CallersVariables =
+        ["PGRAFT_TOKEN", "PGDATA", "PGUSER", "PGPASSWORD", "PGSERVICE", "NOTIFY_SOCKET"];
 
     /// <summary>As the server's user; returns its standard output.</summary>
     public static string Run(string program, params string[] arguments) =>
@@ -24,7 +23,7 @@ internal static class Programs
     /// <param name="asCaller">As root, if the caller is.</param>
     /// <param name="isProgress">Gets each line of standard error; true drops the line.</param>
     /// <param name="environment">NAME=VALUE, instead of the caller's.</param>
-    /// <param name="variables">NAME=VALUE, in addition.</param>
+    /// <param name="variables">NAME=VALUE, in addition; a NAME alone is removed.</param>
     public static ProgramResult TryRun(
         string program, string[] arguments, bool asCaller = false,
         Func<string, bool>? isProgress = null, string[]? environment = null,
@@ -37,8 +36,7 @@ internal static class Programs
             RedirectStandardError = true,
             WorkingDirectory = "/",
         };
-        Array.ForEach(HiddenVariables, name => start.Environment.Remove(name));
-        start.Environment["LANGUAGE"] = "en";
+        Inherit(start);
         if (!asCaller && Owner.Assumed is { } owner)
         {
             // libpq then finds the owner's home directory.
@@ -54,7 +52,11 @@ internal static class Programs
         foreach (string entry in (string[])[.. environment ?? [], .. variables ?? []])
         {
             string[] variable = entry.Split('=', 2);
-            start.Environment[variable[0]] = variable[^1];
+            start.Environment.Remove(variable[0]);
+            if (variable is [var name, var value])
+            {
+                start.Environment[name] = value;
+            }
         }
 
         using var process = Owner.AsCaller(() => Process.Start(start))!;
@@ -78,4 +80,27 @@ internal static class Programs
         : throw new CommandException(
             ExitCode.Failed, $"{Path.GetFileName(program)} ended with status {result.Status}",
             detail: $"{result.Errors}\n{result.Output}".Trim());
+
+    private static void Inherit(ProcessStartInfo start)
+    {
+        foreach (var (name, value) in OwnConnections.TakeCertificateVariables())
+        {
+            start.Environment[name] = value;
+        }
+
+        foreach (string name in start.Environment.Keys.ToArray())
+        {
+            if (CallersVariables.Contains(name)
+                || OwnConnections.IsAmong(OwnConnections.ForeignVariables, name))
+            {
+                start.Environment.Remove(name);
+            }
+        }
+
+        // What programs print is read. But a server would take this before its own lc_messages.
+        if (Path.GetFileName(start.FileName) != "pg_ctl")
+        {
+            start.Environment["LANGUAGE"] = "en";
+        }
+    }
 }

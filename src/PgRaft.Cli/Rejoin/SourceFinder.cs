@@ -30,8 +30,11 @@ internal sealed class SourceFinder(TaskSettings settings, IToolRunner runner)
         foreach (var (host, port) in login.Servers)
         {
             var source = new Source(runner, login, login.To(host, port, settings.Major));
-            if (!ServerLog.Try(() => Ask(source, expected)))
+            if (!TryAsk(source, expected, out string? lastingCause))
             {
+                refusal ??= lastingCause is null
+                    ? null
+                    : $"the server at {host} port {port} does not let it in: {lastingCause}";
                 continue;
             }
 
@@ -50,12 +53,32 @@ internal sealed class SourceFinder(TaskSettings settings, IToolRunner runner)
         return null;
     }
 
-    private static void Ask(Source source, Identity expected)
+    // A server that is down or is a standby tells nothing. One that has no WAL sender left, or that
+    // is a primary and refuses a session, will do so at the next try too, and the member shows why.
+    private static bool TryAsk(Source source, Identity expected, out string? lastingCause)
     {
-        source.Identify();
-        if (source.Identity.SystemId == expected.SystemId)
+        const int CauseLength = 300;
+        lastingCause = null;
+        try
         {
-            source.AskEpoch();
+            source.Identify();
+            if (source.Identity.SystemId == expected.SystemId)
+            {
+                source.AskEpoch();
+            }
+
+            return true;
+        }
+        catch (IOException e)
+        {
+            ServerLog.Write(e.Message);
+            if (e is ToolException { Cause: var cause } && (source.Identity != Identity.Unknown
+                || cause.Contains("max_wal_senders", StringComparison.Ordinal)))
+            {
+                lastingCause = cause[..Math.Min(cause.Length, CauseLength)];
+            }
+
+            return false;
         }
     }
 

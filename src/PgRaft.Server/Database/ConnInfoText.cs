@@ -6,28 +6,31 @@ namespace PgRaft.Server.Database;
 
 internal static class ConnInfoText
 {
+    // As for libpq, other white space is a part of a value.
+    private const string Blanks = " \t\r\n\f\v";
+
     /// <summary>The parameters in their order; null = the text is not of that form.</summary>
     public static List<(string Name, string Value)>? Parse(string text)
     {
         var parameters = new List<(string, string)>();
-        var rest = text.AsSpan().TrimStart();
+        var rest = text.AsSpan().TrimStart(Blanks);
         while (!rest.IsEmpty)
         {
             int equals = rest.IndexOf('=');
-            string name = rest[..Math.Max(equals, 0)].TrimEnd().ToString();
+            string name = rest[..Math.Max(equals, 0)].TrimEnd(Blanks).ToString();
             if (name.Length == 0 || !name.All(c => char.IsAsciiLetterOrDigit(c) || c == '_'))
             {
                 return null;
             }
 
-            rest = rest[(equals + 1)..].TrimStart();
+            rest = rest[(equals + 1)..].TrimStart(Blanks);
             if (ReadValue(ref rest) is not { } value)
             {
                 return null;
             }
 
             parameters.Add((name, value));
-            rest = rest.TrimStart();
+            rest = rest.TrimStart(Blanks);
         }
 
         return parameters;
@@ -37,15 +40,19 @@ internal static class ConnInfoText
     public static string Quote(string value) =>
         value.Length > 0 && !value.Any(c => char.IsWhiteSpace(c) || c is '\'' or '\\')
             ? value
-            : "'" + value.Replace("\\", "\\\\", StringComparison.Ordinal)
-                .Replace("'", "\\'", StringComparison.Ordinal) + "'";
+            : Quoted(value);
+
+    /// <summary>A value in quotes, whether it needs them or not.</summary>
+    public static string Quoted(string value) =>
+        "'" + value.Replace("\\", "\\\\", StringComparison.Ordinal)
+            .Replace("'", "\\'", StringComparison.Ordinal) + "'";
 
     private static string? ReadValue(ref ReadOnlySpan<char> rest)
     {
         var value = new StringBuilder();
         bool isQuoted = rest.StartsWith('\'');
         int at = isQuoted ? 1 : 0;
-        for (; at < rest.Length && (isQuoted ? rest[at] != '\'' : !char.IsWhiteSpace(rest[at]));
+        for (; at < rest.Length && (isQuoted ? rest[at] != '\'' : !Blanks.Contains(rest[at]));
             at++)
         {
             if (rest[at] != '\\' || ++at < rest.Length)
