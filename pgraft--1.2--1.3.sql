@@ -13,3 +13,12 @@ CREATE FUNCTION pgraft_change_config(settings jsonb, mode text DEFAULT NULL,
 COMMENT ON FUNCTION pgraft_change_config(jsonb, text, integer, interval, bigint) IS
 	'changes settings of all servers, and rules of failover: all of them, or none';
 REVOKE ALL ON FUNCTION pgraft_change_config(jsonb, text, integer, interval, bigint) FROM PUBLIC;
+
+-- The leader's rule for replacing a server's data, which "pgraft reinit" asks too.
+
+CREATE FUNCTION pgraft.why_needed(node_id integer) RETURNS text
+	AS 'MODULE_PATHNAME', 'pgraft_why_needed' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft.why_needed(integer) IS
+	'why the cluster cannot do without this server now; null if it can';
+REVOKE ALL ON FUNCTION pgraft.why_needed(integer) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.why_needed(integer) TO pgraft_monitor;

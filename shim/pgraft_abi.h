@@ -322,6 +322,8 @@ typedef struct PgraftDatabase
 	uint64_t	system_id;
 	uint64_t	end_lsn;		/* end of its WAL that is on disk; 0 = not known */
 	uint64_t	replayed_lsn;	/* of a standby */
+	uint64_t	received_lsn;	/* of a standby that gets no more WAL and has replayed
+								 * all: with a last, incomplete record; else 0 */
 	uint64_t	oldest_lsn;		/* of a primary: that a standby can still get */
 	uint64_t	needed_lsn;		/* of an incomplete standby: up to where its data
 								 * needs WAL; 0 = its own WAL says so */
@@ -466,7 +468,8 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_CONFIG_STATUS = 55,
 	PGRAFT_REQ_BEGIN_RESTART = 56,
 	PGRAFT_REQ_RESTART = 57,
-	PGRAFT_REQ_ADD_REPLICA = 58
+	PGRAFT_REQ_ADD_REPLICA = 58,
+	PGRAFT_REQ_WHY_NEEDED = 59
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

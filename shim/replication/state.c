@@ -114,6 +114,8 @@ look_at_standby(PgraftDatabase *seen)
 		seen->end_lsn = seen->replayed_lsn;
 	else if (received != 0)
 		seen->end_lsn = Max(received, seen->replayed_lsn);
+	if (has_all && !seen->is_receiving && received_on == replayed_on)
+		seen->received_lsn = received;
 	seen->is_incomplete = EnableHotStandby && !HotStandbyActive();
 	if (seen->is_incomplete)
 		look_at_needed_wal(seen);

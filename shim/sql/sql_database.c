@@ -42,6 +42,7 @@ PG_FUNCTION_INFO_V1(pgraft_get_failover_state);
 PG_FUNCTION_INFO_V1(pgraft_get_database);
 PG_FUNCTION_INFO_V1(pgraft_get_failover_history);
 PG_FUNCTION_INFO_V1(pgraft_get_zones);
+PG_FUNCTION_INFO_V1(pgraft_why_needed);
 PG_FUNCTION_INFO_V1(pgraft_switchover);
 PG_FUNCTION_INFO_V1(pgraft_failover);
 PG_FUNCTION_INFO_V1(pgraft_maintenance);
@@ -103,6 +104,21 @@ pgraft_get_zones(PG_FUNCTION_ARGS)
 
 	pgraft_request_init(&request, PGRAFT_REQ_ZONES, false, "get the zones");
 	return pgraft_return_set(fcinfo, &request, ZONE_COLUMNS);
+}
+
+Datum
+pgraft_why_needed(PG_FUNCTION_ARGS)
+{
+	PgraftRequest request;
+	text	   *reason;
+
+	/* A null result would mean that the server can be spared. */
+	pgraft_reject_null(fcinfo, 0, "node_id");
+	pgraft_request_init(&request, PGRAFT_REQ_WHY_NEEDED, false, "ask whether a server can be spared");
+	pgraft_add_int32(&request, PG_GETARG_INT32(0));
+	if ((reason = pgraft_call_text(&request)) == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_TEXT_P(reason);
 }
 
 /* Keeps this session of a primary through a switchover; see sessions.c. */

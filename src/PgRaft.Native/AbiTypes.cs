@@ -108,6 +108,7 @@ internal unsafe struct PgraftDatabase
     public ulong SystemId;
     public ulong EndLsn;
     public ulong ReplayedLsn;
+    public ulong ReceivedLsn;
     public ulong OldestLsn;
     public ulong NeededLsn;
     public ulong StartedLsn;

@@ -207,6 +207,7 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             Crashes = seen->Crashes,
             IsTorn = seen->IsTorn != 0,
             IsIncomplete = seen->IsIncomplete != 0,
+            ReceivedLsn = seen->ReceivedLsn,
             NeededLsn = seen->NeededLsn,
             NeededTimeline = seen->NeededTimeline,
             Standbys = standbys,

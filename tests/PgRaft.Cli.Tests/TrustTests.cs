@@ -24,7 +24,7 @@ public sealed class TrustTests : ProgramTest
         await second.ExpectAsync(3, "does not accept the token", second.Join(brief));
 
         // Without its role, the next line of pg_hba.conf trusts it, and so proves nothing.
-        await second.ExpectAsync(4, "has proved that it knows the token", second.Join(invitation));
+        await second.ExpectAsync(4, "accepts this token", second.Join(invitation));
         await first.ExpectAsync(2, "30 days", "token", "--ttl", "5 weeks");
 
         Assert.Empty(Directory.GetFileSystemEntries(second.Root));
@@ -48,7 +48,7 @@ public sealed class TrustTests : ProgramTest
             await first.PgCtlAsync("restart");
 
             await second.ExpectAsync(
-                4, "has proved that it knows the token", second.Join(invitation));
+                4, "accepts this token", second.Join(invitation));
         }
     }
 

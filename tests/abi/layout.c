@@ -234,6 +234,7 @@ print_request_codes(void)
 	CONSTANT(PGRAFT_REQ_BEGIN_RESTART);
 	CONSTANT(PGRAFT_REQ_RESTART);
 	CONSTANT(PGRAFT_REQ_ADD_REPLICA);
+	CONSTANT(PGRAFT_REQ_WHY_NEEDED);
 }
 
 static void
@@ -270,6 +271,7 @@ print_database(void)
 	FIELD(PgraftDatabase, system_id);
 	FIELD(PgraftDatabase, end_lsn);
 	FIELD(PgraftDatabase, replayed_lsn);
+	FIELD(PgraftDatabase, received_lsn);
 	FIELD(PgraftDatabase, oldest_lsn);
 	FIELD(PgraftDatabase, needed_lsn);
 	FIELD(PgraftDatabase, started_lsn);

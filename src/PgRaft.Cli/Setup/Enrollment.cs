@@ -70,7 +70,7 @@ internal sealed record Enrollment(
         catch (CommandException e) when (e.SqlState is null)
         {
             throw new CommandException(
-                ExitCode.Unavailable, $"no server at {member} has proved that it knows the token",
+                ExitCode.Unavailable, $"no server at {member} accepts this token",
                 "Name a member and PostgreSQL's port, as \"pgraft token\" prints them, and check "
                     + "that the token is valid and that no firewall is in the way.",
                 e.Message);

@@ -46,9 +46,6 @@ internal sealed class DatabaseLeader(
 
     public bool IsReplica => Kind == MemberKind.Replica;
 
-    /// <summary>Whether replication is managed, and this node is no read replica.</summary>
-    public bool IsLeaderCurrent => state.Failover is not null;
-
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -68,18 +65,6 @@ internal sealed class DatabaseLeader(
         if (IsReplica)
         {
             throw ClusterErrors.OnReplica();
-        }
-    }
-
-    /// <summary>Refuses what a member of release 1.1 would not understand.</summary>
-    public void RequireRelease(bool isKnown)
-    {
-        RequireManaged();
-        if (!isKnown)
-        {
-            throw IsReplica ? ClusterErrors.OnReplica() : new PgraftException(
-                StatusCode.WrongState, "no leader knows that all members run release 1.2", null,
-                "Finish the upgrade, or wait for a leader.");
         }
     }
 

@@ -55,4 +55,5 @@ internal enum RequestCode
     BeginRestart = 56,
     Restart = 57,
     AddReplica = 58,
+    WhyNeeded = 59,
 }

@@ -80,14 +80,6 @@ internal sealed class DatabaseOrders(
         var rules = ReadRules(ref arguments);
         return OrderAsync(context, response, RoleOf(context, 4, ref arguments), async orders =>
         {
-            if (rules.Standbys == 0 && node.DataVersion < DataVersions.WithFailoverSections)
-            {
-                throw new PgraftException(
-                    StatusCode.WrongState, "the number of standbys cannot follow the members yet",
-                    "Not every member is known to run release 1.2.",
-                    "Finish the upgrade, or give a number.");
-            }
-
             await orders.ConfigureAsync(rules, context.Token).ConfigureAwait(false);
             response.Rows(1).Bool(true);
         });
@@ -103,7 +95,7 @@ internal sealed class DatabaseOrders(
         response.Rows(1).Bool(true);
     }
 
-    // The caller's role comes last, unless a member of release 1.1 has passed the order on.
+    // The caller's role comes last, unless a member of 1.2 that has just started passes it on.
     private static ValueReader ArgumentsOf(RequestContext context, int count) =>
         context.Arguments(context.Header.ValueCount == count + 1 ? count + 1 : count);
 
@@ -146,10 +138,7 @@ internal sealed class DatabaseOrders(
     {
         int nodeId = context.IsForwarded ? context.SenderId : identity.NodeId;
         var orders = new DatabaseOperator(leader, $"{role ?? "an unknown role"} on node {nodeId}");
-        var sent = role is null || context.IsForwarded || leader.IsLeaderCurrent
-            ? context
-            : context.WithoutLastText(Encoding.UTF8.GetByteCount(role));
-        await router.ExecuteAsync(sent, response, () => order(orders)).ConfigureAwait(false);
+        await router.ExecuteAsync(context, response, () => order(orders)).ConfigureAwait(false);
         try
         {
             // So that this server's views show what its caller has just been told.

@@ -61,11 +61,6 @@ internal sealed class RequestContext(
     /// <summary>Starts reading the arguments, of which there must be so many.</summary>
     public ValueReader Arguments(int count) => new(header, values.Span, count);
 
-    /// <summary>The same request without its last argument, a text of so many bytes.</summary>
-    public RequestContext WithoutLastText(int bytes) => new(
-        header with { ValueCount = header.ValueCount - 1, TimeoutMs = RemainingMs },
-        values[..^(1 + sizeof(int) + bytes)], forwarded, limit, interim);
-
     /// <summary>The same request for the leader, with the time that is left.</summary>
     public byte[] ToForwardFrame(RequestId id) =>
         ForwardedRequest.Write(id, header with { TimeoutMs = RemainingMs }, values.Span);

@@ -76,6 +76,7 @@ internal sealed record RequestRoutes(
         [RequestCode.UpstreamResults] = new(h => h.Database.TakeResultsAsync),
         [RequestCode.DatabaseStatus] = new(h => h.Database.GetStatusAsync),
         [RequestCode.FailoverHistory] = new(h => h.Database.GetHistoryAsync),
+        [RequestCode.WhyNeeded] = new(h => h.Database.GetWhyNeededAsync, Forwardable),
         [RequestCode.Zones] = new(h => h.Database.GetZonesAsync),
         [RequestCode.SetConfig] = new(h => h.Settings.SetAsync, Write | Forwardable),
         [RequestCode.Config] = new(h => h.Settings.GetAsync, Forwardable),

@@ -132,10 +132,9 @@ internal sealed class SettingsRequests(
         RequestContext context, ResponseBuilder response, string? role,
         Func<DatabaseOperator, Task> order)
     {
-        leader.RequireRelease(leader.IsLeaderCurrent);
+        leader.RequireManagedMember();
         return orders.OrderAsync(context, response, role, async o =>
         {
-            leader.RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
             await order(o).ConfigureAwait(false);
         });
     }
@@ -145,11 +144,10 @@ internal sealed class SettingsRequests(
         Action<LeaderState, FailoverState, ClusterView> write)
     {
         context.Arguments(0).End();
-        leader.RequireRelease(leader.IsLeaderCurrent);
+        leader.RequireManagedMember();
         return router.ExecuteAsync(context, response, async () =>
         {
             await node.ReadBarrierAsync(context.Token).ConfigureAwait(false);
-            leader.RequireRelease(node.DataVersion >= DataVersions.WithFailoverSections);
             leader.Use((machine, cluster) =>
             {
                 write(machine, cluster.State!, cluster);

@@ -106,6 +106,28 @@ public sealed class DatabaseStatusColumnTests : ServerTest
             l => l.Contains("history: failover from node 2", StringComparison.Ordinal)));
     }
 
+    [Fact]
+    [ValuesOf("pgraft.why_needed")]
+    public async Task Each_member_tells_whether_the_leader_can_do_without_a_server()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var first = cluster.Servers[1];
+        await cluster.FollowedAsync(first);
+        const string Both = "SELECT pgraft.why_needed(1), pgraft.why_needed(2) IS NULL";
+
+        foreach (var server in cluster.Servers.Servers)
+        {
+            await Poll.UntilAsync(
+                "a standby can be spared", () => server.RowsAsync(Both),
+                rows => rows is ["it is the primary|True"]);
+        }
+
+        Assert.Equal("22023", (await first.ErrorOfAsync("SELECT pgraft.why_needed(9)")).SqlState);
+        Assert.Equal(
+            "22023", (await first.ErrorOfAsync("SELECT pgraft.why_needed(NULL)")).SqlState);
+    }
+
     private static Task<string> StatusAsync(TestServer server, string wanted) => Poll.UntilAsync(
         wanted, async () => (await server.RowsAsync(Status)).Single(), row => row == wanted);
 }

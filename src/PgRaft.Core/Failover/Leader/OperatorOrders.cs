@@ -49,7 +49,7 @@ public readonly struct OperatorOrders(
                     : "It must follow the primary, have all of its WAL, and have a "
                         + "\"pgraft.failover_priority\" above 0.",
                 "pgraft.cluster shows what each member does.");
-        return successor.MissingSlots > 0 && leader.Reports.KeepsSlots(successor.NodeId)
+        return successor.MissingSlots > 0
             ? throw new PgraftException(
                 StatusCode.WrongState, $"node {successor.NodeId} cannot take over now",
                 $"It {MemberRows.LacksSlots(successor.MissingSlots)}.",

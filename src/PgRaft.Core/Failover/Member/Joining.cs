@@ -7,9 +7,6 @@ namespace PgRaft.Core.Failover;
 
 internal sealed class Joining(Roles roles, Draining draining)
 {
-    public const string StoppingReceiver =
-        "it waits for its WAL receiver to stop, and for the end of its WAL";
-
     // A standby may get WAL from an archive, which nothing shows but that it has more.
     private const int StuckMs = 10_000;
 
@@ -26,6 +23,12 @@ internal sealed class Joining(Roles roles, Draining draining)
         {
             Connection = (host, turn.Answer.PrimaryPort, turn.ConnInfo),
         };
+
+    /// <summary>What a standby waits for that is to tell how much WAL it has.</summary>
+    public static string WhyEndIsUnknown(ServerState server) =>
+        server is { IsReceiving: false, RoleUpstream: 0, EndLsn: 0 }
+            ? "it replays its WAL, to find where that ends"
+            : "it waits for its WAL receiver to stop";
 
     /// <summary>The primary no longer has the WAL that it needs, and no archive has it. That holds
     /// until it gets more, also while it tries to connect.</summary>
@@ -63,7 +66,7 @@ internal sealed class Joining(Roles roles, Draining draining)
         {
             return new Move(
                 MemberPhase.StoppingReceiver, roles.Set(new RoleSettings(record.Epoch), turn.NowMs),
-                StoppingReceiver, IsBusy: true);
+                WhyEndIsUnknown(server), IsBusy: true);
         }
 
         if (turn.IsPrimary && turn.CloseGate() is { } close)

@@ -10,6 +10,9 @@ public static class MemberReport
     // A busy disk holds a postmaster up for less. A primary hands over failover_after later.
     private const int HangGraceMs = 1000;
 
+    // More that cannot be replayed is rather damaged than one record.
+    private const ulong MostIncompleteBytes = 64 * 1024;
+
     /// <summary>The report of a member that has no part in what is under way.</summary>
     public static DatabaseReport Of(int nodeId, in MemberInput input)
     {
@@ -31,6 +34,7 @@ public static class MemberReport
             Epoch = record?.Epoch ?? 0,
             ReportedEpoch = record?.ReportedEpoch ?? 0,
             ReportedLsn = record?.ReportedLsn ?? 0,
+            ReceivedLsn = history is null ? 0 : ReceivedLsnOf(input, history),
             EndLsn = server.EndLsn,
             ReplayedLsn = server.ReplayedLsn,
             LagMs = server.LagMs,
@@ -87,6 +91,20 @@ public static class MemberReport
         }
 
         return new TimelineHistory(timelines);
+    }
+
+    // Only if the incomplete record follows the report, and is one of the cluster's history:
+    // otherwise another server may have commits in its place.
+    private static ulong ReceivedLsnOf(in MemberInput input, TimelineHistory history)
+    {
+        ulong lsn = input.Server.ReceivedLsn;
+        return input is { State: { } state, Record: { RestartedLsn: 0 } record }
+            && record.ReportedEpoch == state.Epoch && record.ReportedLsn == input.Server.EndLsn
+            && lsn > record.ReportedLsn && lsn - record.ReportedLsn <= MostIncompleteBytes
+            && state.History.AgreesUpTo(history, lsn) == lsn
+            && state.ResumedWithin(record.ComparedEpoch, history, lsn) == 0
+            ? lsn
+            : 0;
     }
 
     // During a restart of the servers their limits differ on purpose.

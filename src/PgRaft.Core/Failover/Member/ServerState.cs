@@ -50,6 +50,10 @@ public sealed record ServerState
     /// <summary>How far a standby has replayed.</summary>
     public ulong ReplayedLsn { get; init; }
 
+    /// <summary>Of a standby that gets no more WAL and has replayed all: where it ends with a last,
+    /// incomplete record; otherwise 0.</summary>
+    public ulong ReceivedLsn { get; init; }
+
     /// <summary>Where the WAL begins that a primary still has.</summary>
     public ulong OldestLsn { get; init; }
 

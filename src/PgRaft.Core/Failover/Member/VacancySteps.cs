@@ -37,7 +37,7 @@ internal sealed class VacancySteps(Roles roles, Draining draining, PrimarySteps 
         {
             return new Move(
                 MemberPhase.StoppingReceiver, roles.Set(new RoleSettings(state.Epoch), turn.NowMs),
-                Joining.StoppingReceiver, IsBusy: true);
+                Joining.WhyEndIsUnknown(server), IsBusy: true);
         }
 
         // Beyond these a primary has no commit, and no WAL that is known to be the cluster's.

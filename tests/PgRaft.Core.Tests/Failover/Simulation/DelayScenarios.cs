@@ -119,6 +119,40 @@ public sealed class DelayScenarios
         Assert.Equal(appointed, action.Quorum!.Primary);
     }
 
+    [Theory]
+    [InlineData("", 82)]
+    [InlineData("a later timeline begins within it", 0)]
+    [InlineData("a restarted primary has written over it", 0)]
+    [InlineData("it does not follow the report", 0)]
+    [InlineData("it is too long", 0)]
+    public void Half_a_record_is_reported_only_if_no_commit_can_be_in_its_place(
+        string flaw, ulong receivedLsn)
+    {
+        var cluster = Start();
+        var running = cluster.State!;
+        var state = running.Ended(running.Epoch) with
+        {
+            History = flaw == "a later timeline begins within it"
+                ? new TimelineHistory([.. running.History.Timelines, new Timeline(2, 1, 50)])
+                : running.History,
+            Resumptions = flaw == "a restarted primary has written over it" ? [new(2, 50)] : [],
+        };
+        var server = cluster[3].Server.GetState() with
+        {
+            EndLsn = 50,
+            ReceivedLsn = flaw == "it is too long" ? 1UL << 20 : 82,
+        };
+        var record = cluster[3].Record! with
+        {
+            ReportedEpoch = state.Epoch,
+            ReportedLsn = flaw == "it does not follow the report" ? 40UL : 50,
+        };
+
+        var report = MemberReport.Of(3, new MemberInput(state, server, record, [1, 2, 3], default));
+
+        Assert.Equal(receivedLsn, report.ReceivedLsn);
+    }
+
     // The primary writes some ten records a second, so this is about five seconds.
     private static void Slow(SimulatedCluster cluster, int nodeId)
     {
