@@ -12,6 +12,9 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     // When each standby last had what the primary had at its report before, or more than itself.
     private readonly Dictionary<int, long> _followedMs = [];
 
+    // The tokens of the servers that may restart to rejoin. A server has a new one after that.
+    private readonly Dictionary<int, ulong> _leaving = [];
+
     /// <summary>When the epoch came into its present phase.</summary>
     public long PhaseSinceMs { get; set; }
 
@@ -79,6 +82,13 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         this[nodeId] is { } heard && nowMs - heard.HeardMs < state.FailoverAfterMs
             ? heard.Report
             : null;
+
+    public void NoteLeaving(int nodeId) => _leaving[nodeId] = this[nodeId]?.Report.Token ?? 0;
+
+    /// <summary>Whether it was allowed to restart to rejoin, and has not been heard after such a
+    /// restart.</summary>
+    public bool IsLeaving(int nodeId) =>
+        _leaving.TryGetValue(nodeId, out ulong token) && token == this[nodeId]?.Report.Token;
 
     /// <summary>When a member last kept up with the primary; before, it had no chance.</summary>
     public long FollowedMs(int nodeId) =>

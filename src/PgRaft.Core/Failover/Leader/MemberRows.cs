@@ -16,6 +16,10 @@ public static class MemberRows
     internal const int StalledMs = 1000;
     internal const string Silent = "it has not reported recently";
     internal const string Off = "\"pgraft.manage_replication\" is off on it";
+    private const string Rejoining =
+        "it has begun a rewind, a copy or a restart to follow the primary, and has not reported "
+        + "since; \"pgraft status\" on its host shows how far it is";
+
     private const string Restored =
         "it was restored from a backup, and may lack acknowledged commits until it has caught up";
 
@@ -41,7 +45,7 @@ public static class MemberRows
     internal static string? TroubleOf(
         MemberReports reports, FailoverState state, int nodeId, long nowMs) =>
         reports[nodeId]?.Report.IsOff == true ? Off
-        : reports.Recent(state, nodeId, nowMs) is not { } report ? Silent
+        : reports.Recent(state, nodeId, nowMs) is not { } report ? WhySilent(reports, nodeId)
         : report.Note ?? (report.IsRestored && nodeId == state.Primary ? Restored
             : report.Waiting ?? report.Unfit
             ?? (report.IsDelayed ? Delayed
@@ -55,6 +59,9 @@ public static class MemberRows
     internal static string LacksSlots(int count) =>
         $"lacks {Words.Count(count, "replication slot")} of the primary; its log says why";
 
+    private static string WhySilent(MemberReports reports, int nodeId) =>
+        reports.IsLeaving(nodeId) ? Rejoining : Silent;
+
     private static DatabaseRow RowOf(
         LeaderState leader, FailoverState state, int nodeId, long nowMs)
     {
@@ -66,7 +73,7 @@ public static class MemberRows
                 nodeId, reports.IsWitness(state, nodeId) ? "witness" : "unknown",
                 null, null, null, null, null,
                 reports[nodeId]?.Report.IsOff == true ? Off
-                    : waiting is null ? Silent
+                    : waiting is null ? WhySilent(reports, nodeId)
                     : $"{Silent}; {waiting}");
         }
 

@@ -19,6 +19,7 @@ internal sealed class Rejoins(MemberReports reports)
         if (isApproved)
         {
             _approvedMs[nodeId] = nowMs;
+            reports.NoteLeaving(nodeId);
         }
 
         return isApproved;
