@@ -70,6 +70,15 @@
 #define pgraft_new_wait_event(name) ((uint32) PG_WAIT_EXTENSION)
 #endif
 
+/* The hook for running a query has lost a parameter in 18. */
+#if PG_VERSION_NUM >= 180000
+#define PGRAFT_EXECUTOR_RUN_PARAMETERS QueryDesc *query, ScanDirection direction, uint64 count
+#define PGRAFT_EXECUTOR_RUN_ARGUMENTS query, direction, count
+#else
+#define PGRAFT_EXECUTOR_RUN_PARAMETERS QueryDesc *query, ScanDirection direction, uint64 count, bool once
+#define PGRAFT_EXECUTOR_RUN_ARGUMENTS query, direction, count, once
+#endif
+
 /* The class of wait events whose name differs between versions. */
 #define PGRAFT_WAIT_BUFFER_PIN 0x04000000U
 

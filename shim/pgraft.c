@@ -126,6 +126,7 @@ _PG_init(void)
 
 	pgraft_define_consistency();
 	pgraft_define_restarted_lsn();
+	pgraft_define_rewind_listing();
 	pgraft_define_settings(pgraft_assign_role);
 	pgraft_check_settings();
 	install_shmem_hooks();

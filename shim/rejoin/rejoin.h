@@ -46,6 +46,10 @@ extern ControlFileData *pgraft_read_control(const char *directory);
 extern void pgraft_define_restarted_lsn(void);
 extern bool pgraft_is_other_database(void);
 
+/* ---- rewind_listing.c ---- */
+
+extern void pgraft_define_rewind_listing(void);
+
 /* ---- wal_mark.c ---- */
 
 extern void pgraft_keep_wal_mark(void);

@@ -34,6 +34,62 @@ public sealed class RejoinTests : IDisposable
         Assert.Contains(difference ?? "", found ?? "");
     }
 
+    // The primary is on timeline 3: 1 has ended in segment 2, and 2 in segment 5.
+    [Theory]
+    [InlineData("1 0/2800000", 2, "5", "1/1 2/2 2/3 2/4")]
+    [InlineData("", 1, "2", "1/1")]
+    [InlineData("1 0/2800000\n2 0/4000000", 4, "4", "1/1 2/2 2/3")]
+    [InlineData("1 0/1800000", 2, "1", "")]
+    [InlineData("1 0/2800000\n2 0/5800000", 3, "0", "")]
+    public void Only_whole_segments_of_the_common_history_are_kept(
+        string history, uint timeline, string fork, string kept)
+    {
+        var common = new CommonWal(
+            CommonWal.LineOf(Wal.ParseHistory(history), timeline),
+            CommonWal.LineOf(Wal.ParseHistory("1 0/2800000\n2 0/5800000"), 3), 1 << 24);
+
+        var found =
+            from line in Enumerable.Range(1, 4)
+            from segment in Enumerable.Range(1, 7)
+            let name = $"{line:X8}{segment:X16}"
+            where common.Has(name) && common.Has($"{name}.done")
+            select $"{line}/{segment}";
+
+        Assert.Equal(fork.PadLeft(16, '0'), common.FirstOther);
+        Assert.Equal(kept, string.Join(' ', found));
+        Assert.False(common.Has($"{1:X8}{1:X16}.partial"));
+    }
+
+    [Fact]
+    public void A_checkpoint_that_begins_in_a_removed_segment_is_noticed()
+    {
+        var common = new CommonWal(
+            CommonWal.LineOf([], 1), CommonWal.LineOf([new(1, 0x5800000)], 2), 1 << 24);
+        static string Label(int segment) => $"START WAL LOCATION: 0/0 (file {1:X8}{segment:X16})\n";
+
+        Assert.True(common.LacksStart(Label(3), [$"{1:X8}{4:X16}"]));
+        Assert.False(common.LacksStart(Label(4), [$"{1:X8}{4:X16}"]));
+        Assert.False(common.LacksStart(Label(5), []));
+    }
+
+    [Fact]
+    public void Progress_counts_only_while_the_server_runs_and_has_a_task()
+    {
+        File.WriteAllText($"{_directory}/rejoin.lock", "");
+        var progress = new TaskProgress(_directory, "7");
+        progress.Begin("being rewound", "a step with a longer text than the next");
+        Assert.Null(TaskProgress.Read(_directory, isRunning: true));
+        File.WriteAllText($"{_directory}/rejoin", "clone host=a\n");
+
+        Assert.True(progress.Take(" 1024/4096 kB (25%) copied\n"));
+        Assert.False(progress.Take("pg_rewind: Done!\n"));
+
+        Assert.Equal(
+            new Activity(7, "it is being rewound: 25 % of 4 MB"),
+            TaskProgress.Read(_directory, isRunning: true));
+        Assert.Contains("has stopped", TaskProgress.Read(_directory, isRunning: false)!.Text);
+    }
+
     [Theory]
     [InlineData("%p")]
     [InlineData("\"%p\"")]

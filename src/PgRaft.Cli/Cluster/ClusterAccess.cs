@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
+using PgRaft.Cli.Rejoin;
 
 namespace PgRaft.Cli.Cluster;
 
@@ -36,6 +37,12 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     public ReplicationLogin? Login { get; init; } =
         ReplicationLogin.Parse(Files.Read(server.PasswordFile));
 
+    public LocalServer Server => server;
+
+    /// <summary>The rewind or copy that kept this host's server from answering, when it was last
+    /// asked; null = none.</summary>
+    public Activity? Activity { get; private set; }
+
     /// <summary>The file "servers" that the worker keeps (ServerListFile.cs).</summary>
     public static Dictionary<int, Endpoint> ParseServerList(string text)
     {
@@ -54,7 +61,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     /// <summary>The best answer comes first, and only its session is open.</summary>
     public List<Answer> Ask()
     {
-        List<Answer> answers = Contacts is null ? [Ask("this server", OpenLocal)] : [];
+        List<Answer> answers = Contacts is null ? [AskLocal()] : [];
         List<Task<Answer>> pending = answers is [{ IsInformed: true }] || Login is null ? [] :
         [
             .. (Contacts ?? [.. SavedServers().Values]).Select(member => Task.Factory.StartNew(
@@ -97,7 +104,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     {
         var login = Login ?? throw new CommandException(
             ExitCode.Refused, "this server was not set up by \"pgraft init\" or \"pgraft join\"",
-            "For a cluster that was set up by hand, see operations.md.");
+            "\"pgraft adopt\" takes over a cluster that was set up by hand.");
         using var any = Open();
         var primary = Members(any).FirstOrDefault(m => (string?)m!["role"] == "primary");
         return login.Open(
@@ -121,6 +128,11 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
             if (saved.TryGetValue((int)member!["node_id"]!, out var last))
             {
                 member["address"] ??= $"{last.Host}:{last.Port}";
+            }
+
+            if (Activity is { } own && own.NodeId == (int)member["node_id"]!)
+            {
+                member["note"] = own.Text;
             }
         }
 
@@ -153,5 +165,29 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     private Dictionary<int, Endpoint> SavedServers() =>
         ParseServerList(Files.Read($"{server.RaftDirectory}/servers"));
 
-    private Session OpenLocal() => Session.OpenLocal(server, Session.Brief);
+    private Answer AskLocal()
+    {
+        var answer = Ask("this server", () => Session.OpenLocal(server, Session.Brief));
+        Activity = answer.Session is null ? FindActivity() : null;
+        return Activity is null
+            ? answer
+            : answer with { Problem = $"this server: {Activity.Text}" };
+    }
+
+    // It only adds to the reason that the server has given, so a failure here is none.
+    private Activity? FindActivity()
+    {
+        try
+        {
+            string directory = Files.Exists(server.RaftDirectory) || server.Major is not { } major
+                ? server.RaftDirectory
+                : Installation.Find(server, major).Setting(server, "pgraft.data_dir");
+            return TaskProgress.Read(
+                Path.Combine(server.Data, directory), isRunning: server.Postmaster is not null);
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            return null;
+        }
+    }
 }

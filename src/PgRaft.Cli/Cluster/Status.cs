@@ -63,6 +63,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             problems.Add($"node {status["seen_by"]}: {e.Message}");
         }
 
+        status["activity"] = cluster.Activity?.Text;
         status["problems"] = new JsonArray([.. problems.Select(p => JsonValue.Create(p))]);
         return status;
     }

@@ -111,6 +111,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         }
         catch (CommandException e)
         {
+            var activity = cluster.Activity?.NodeId == id ? cluster.Activity : null;
             return
             [
                 new JsonObject
@@ -118,8 +119,10 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                     ["node_id"] = id,
                     ["severity"] = "unknown",
                     ["name"] = "server",
-                    ["finding"] = $"it was not checked: {e.Message}",
-                    ["advice"] = "Run \"pgraft check\" on its host.",
+                    ["finding"] = $"it was not checked: {activity?.Text ?? e.Message}",
+                    ["advice"] = activity is null
+                        ? "Run \"pgraft check\" on its host."
+                        : "Let the server run until that is done. A restart begins a copy again.",
                 },
             ];
         }

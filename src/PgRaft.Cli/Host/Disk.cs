@@ -30,6 +30,29 @@ internal static class Disk
             }
         });
 
+    /// <summary>The start of a file that exists, with one write; for news that may be lost.
+    /// </summary>
+    public static void TryOverwrite(string path, byte[] content)
+    {
+        if (open(Terminated(path), WriteOnly | CloseOnExec, 0) is >= 0 and var file)
+        {
+            _ = write(file, content, content.Length);
+            _ = close(file);
+        }
+    }
+
+    /// <summary>A hard link; false also where the file system has none.</summary>
+    public static bool TryLink(string from, string to) =>
+        link(Terminated(from), Terminated(to)) == 0;
+
+    /// <summary>Of the files in a tree.</summary>
+    public static long SizeOf(string path)
+    {
+        long bytes = 0;
+        Walk(path, (_, entry) => bytes += entry.Size);
+        return bytes;
+    }
+
     public static void MakeDirectory(string path, int mode = DirectoryMode)
     {
         if (mkdir(Terminated(path), mode) != 0 && Error != AlreadyThere)

@@ -193,6 +193,9 @@ internal static class Libc
     public static extern int symlink(byte[] target, byte[] path);
 
     [DllImport("libc", SetLastError = true)]
+    public static extern int link(byte[] from, byte[] to);
+
+    [DllImport("libc", SetLastError = true)]
     public static extern int mkdir(byte[] path, int mode);
 
     [DllImport("libc", SetLastError = true)]

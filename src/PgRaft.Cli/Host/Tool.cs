@@ -23,6 +23,9 @@ internal sealed record Tool(string Name, params string[] Arguments)
 
     /// <summary>Only an immediate shutdown ends it.</summary>
     public bool MustFinish { get; init; }
+
+    /// <summary>Gets each line that it prints; true ends it, as a success.</summary>
+    public Func<string, bool>? HasSaidEnough { get; init; }
 }
 
 internal interface IToolRunner

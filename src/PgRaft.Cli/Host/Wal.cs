@@ -30,8 +30,17 @@ internal static partial class Wal
     public static Fork[] ReadHistory(string data, uint timeline) =>
         ParseHistory(Files.TryRead($"{data}/{Directory}/{timeline:X8}.history"));
 
+    public static string SegmentName(uint timeline, ulong lsn, ulong segmentBytes) =>
+        $"{timeline:X8}{lsn >> 32:X8}{(uint)lsn / segmentBytes:X8}";
+
     public static string SegmentPath(string data, uint timeline, ulong lsn, ulong segmentBytes) =>
-        $"{data}/{Directory}/{timeline:X8}{lsn >> 32:X8}{(uint)lsn / segmentBytes:X8}";
+        $"{data}/{Directory}/{SegmentName(timeline, lsn, segmentBytes)}";
+
+    /// <summary>From the name of a segment or its status file; null = it is neither.</summary>
+    public static ulong? EndOfSegment(string name, ulong segmentBytes) =>
+        SegmentOrStatus().IsMatch(name)
+            ? ((ulong)Hex(name[8..16])!.Value << 32) + ((Hex(name[16..24]) + 1UL) * segmentBytes)
+            : null;
 
     /// <summary>Of a segment or a history file; null = it is neither.</summary>
     public static uint? TimelineOf(string name) =>
@@ -51,6 +60,9 @@ internal static partial class Wal
 
     [GeneratedRegex(@"^([0-9A-F]{24}(\.partial)?|[0-9A-F]{8}\.history)\z")]
     private static partial Regex TimelineFile();
+
+    [GeneratedRegex(@"^[0-9A-F]{24}(\.ready|\.done)?\z")]
+    private static partial Regex SegmentOrStatus();
 
     [GeneratedRegex(
         @"^(archive_status|summaries|RECOVERYXLOG|RECOVERYHISTORY|xlogtemp\.[0-9]+"

@@ -22,8 +22,8 @@ internal static partial class BaseBackup
         source.Run(new(
             "pg_basebackup",
             [
-                "--no-sync", "--no-password", "--checkpoint=fast", $"--pgdata={directory}",
-                $"--dbname={source.ConnInfo}", .. options,
+                "--no-sync", "--no-password", "--checkpoint=fast", "--progress",
+                $"--pgdata={directory}", $"--dbname={source.ConnInfo}", .. options,
             ]));
         source.RequireOwn(directory);
     }

@@ -3,8 +3,8 @@
 // Every user of the host can read a program's arguments, so secrets go another way: the password in
 // the environment, and those for which libpq has no variable in a service file in memory. The owner
 // of the database "postgres" can give its sessions settings, so those that matter are in the
-// connection's options, which come first. JIT is off: it delays pg_rewind's list of files, and fails
-// under systemd's MemoryDenyWriteExecute.
+// connection's options, which come first. JIT is off: it delays pg_rewind's list of files, and
+// fails under systemd's MemoryDenyWriteExecute.
 // Threading: immutable. Failure: FormatException, which does not quote the string.
 using System.Text;
 using PgRaft.Cli.Host;

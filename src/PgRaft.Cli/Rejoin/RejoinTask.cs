@@ -34,6 +34,7 @@ internal sealed class RejoinTask
     private const int ErrorLength = 319;
 
     private readonly TaskSettings _settings;
+    private readonly TaskProgress _progress;
     private readonly TaskRunner _runner;
     private readonly Places _places;
     private readonly Exchange _exchange;
@@ -47,8 +48,9 @@ internal sealed class RejoinTask
 
     public RejoinTask(TaskSettings settings)
     {
-        (_settings, _runner, _places) = (settings, new(settings.BinDirectory), new(settings));
-        (_exchange, _rewind) = (new(_places), new(settings, _runner, _places));
+        (_settings, _progress) = (settings, new(settings.MemberDirectory, settings.NodeId));
+        (_runner, _places) = (new(settings.BinDirectory, _progress), new(settings));
+        (_exchange, _rewind) = (new(_places), new(settings, _runner, _places, _progress));
         string[] fields =
             RawText.Decode(Files.ReadBytes(PathOf("rejoin"))).TrimEnd('\n').Split(' ', 2);
         (_stage, _source) = (Enum.Parse<TaskStage>(fields[0], ignoreCase: true), fields[1]);
@@ -72,6 +74,7 @@ internal sealed class RejoinTask
                 if (next == TaskStage.Done)
                 {
                     ServerLog.Write("this server can follow the primary now");
+                    _progress.End();
                     return null;
                 }
 
@@ -86,8 +89,11 @@ internal sealed class RejoinTask
             if ((++failures >= MostTries || _refusal is not null) && IsUnchanged)
             {
                 _ = Try(_exchange.Abandon);
+                _progress.End();
                 return _refusal;
             }
+
+            _progress.Show($"waiting to try again; {_refusal ?? "the server's log says why"}");
 
             // Each copy is a load on the primary, and a question is not.
             TaskRunner.Pause(
@@ -127,10 +133,14 @@ internal sealed class RejoinTask
 
         if (_stage == TaskStage.Place)
         {
+            _progress.Begin("about to start", "putting the new data in place");
             PutInPlace();
             return TaskStage.Done;
         }
 
+        _progress.Begin(
+            _stage == TaskStage.Clone ? "being copied" : "being rewound",
+            "looking for the primary");
         var finder = new SourceFinder(_settings, _runner);
         if (finder.Find(_source, mayBeLater: !IsUnchanged, out _refusal) is not { } source)
         {
@@ -175,8 +185,15 @@ internal sealed class RejoinTask
     {
         try
         {
+            _progress.Show("waiting for the first data");
             new Clone(_settings, _places).Run(source);
             return TaskStage.Place;
+        }
+        catch (IOException e) when (_rewind.PrefersCopy)
+        {
+            ServerLog.Write($"the data is rewound after all: {e.Message}");
+            _rewind.StopPreferringCopy();
+            return TaskStage.Rewind;
         }
         catch (IOException e)
         {

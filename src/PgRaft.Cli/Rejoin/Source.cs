@@ -48,7 +48,14 @@ internal sealed class Source(IToolRunner runner, ConnectionString login, string 
         }
     }
 
-    /// <summary>That of its member's record. Release 1.1 has none.</summary>
+    /// <summary>Whether it can keep files out of pg_rewind's list, which release 1.2 cannot. This
+    /// fails without the right to read a part of a file, which pg_rewind needs last.</summary>
+    public bool AskFiltersListing() => Query(
+        "SELECT pg_catalog.current_setting('pgraft.rewind_listing', true) IS NOT NULL, "
+        + "pg_catalog.length(pg_catalog.pg_read_binary_file('PG_VERSION', 0, 1, true))")
+        is ["t", _];
+
+    /// <summary>That of its member's record.</summary>
     public ulong AskRestartedLsn() =>
         NumberIn(Query("SELECT pg_catalog.current_setting('pgraft.restarted_lsn', true)"), 0);
 

@@ -11,7 +11,7 @@ using static PgRaft.Cli.Host.Libc;
 
 namespace PgRaft.Cli.Rejoin;
 
-internal sealed class TaskRunner(string binDirectory) : IToolRunner
+internal sealed class TaskRunner(string binDirectory, TaskProgress progress) : IToolRunner
 {
     private const string LockFile = "postmaster.pid";
     private const string SpareLockFile = $"{LockFile}.new";
@@ -20,9 +20,7 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
     private const int SignalTerminate = 15;
     private const short SetDefaultsAndMask = 4 | 8;
     private const int NoHang = 1;
-    private const int Readable = 1;
     private const int PollMs = 20;
-    private const int KeptBytes = 65536;
 
     // More than a sigset_t, a posix_spawnattr_t or a posix_spawn_file_actions_t has.
     private const int OpaqueWords = 64;
@@ -144,19 +142,19 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
             $"could not execute \"{path}\": {Marshal.GetPInvokeErrorMessage(error)}");
     }
 
-    private string Await(Tool tool, int child, int messages)
+    private string Await(Tool tool, int child, int pipe)
     {
-        var said = new List<byte>();
+        var messages = new ToolMessages(tool, pipe, progress);
         int status;
         int ended;
         while ((ended = waitpid(child, out status, NoHang)) == 0)
         {
-            if (!tool.MustFinish && IsStopPending)
+            if (messages.AreEnough || (!tool.MustFinish && IsStopPending))
             {
                 _ = kill(child, SignalKill);
             }
 
-            if (!PassOn(messages, said, PollMs))
+            if (!messages.PassOn(PollMs))
             {
                 _ = poll([], 0, 1);
             }
@@ -164,37 +162,14 @@ internal sealed class TaskRunner(string binDirectory) : IToolRunner
 
         KeepLockFile();
         EndWhatIsLeft();
-        while (PassOn(messages, said, 0))
-        {
-            // What it has said last.
-        }
-
-        if (ended != child || status != 0)
+        string said = messages.Finish();
+        if (ended != child || (status != 0 && !messages.AreEnough))
         {
             ThrowIfStopped();
-            throw FailureOf(tool, status, RawText.Decode([.. said]));
+            throw FailureOf(tool, status, said);
         }
 
-        return RawText.Decode([.. said]);
-    }
-
-    private static bool PassOn(int messages, List<byte> said, int timeoutMs)
-    {
-        if (poll([messages, Readable], 1, timeoutMs) <= 0)
-        {
-            return false;
-        }
-
-        byte[] part = new byte[4096];
-        int size = (int)read(messages, part, part.Length);
-        if (size > 0)
-        {
-            ServerLog.PassOn(part[..size]);
-            said.AddRange(part.AsSpan(..size));
-            said.RemoveRange(0, Math.Max(0, said.Count - KeptBytes));
-        }
-
-        return size > 0;
+        return said;
     }
 
     // Such as the process that pg_basebackup forks: it would write into the next copy.

@@ -1,0 +1,66 @@
+// What a program of the postmaster's task prints. Its progress reports go to TaskProgress, and all
+// other lines to the server's log.
+// Threading: one thread. Failure: none.
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli.Rejoin;
+
+internal sealed class ToolMessages(Tool tool, int pipe, TaskProgress progress)
+{
+    private const int Readable = 1;
+    private const int PartBytes = 4096;
+    private const int KeptBytes = 65536;
+
+    private readonly List<byte> _said = [];
+    private readonly List<byte> _line = [];
+
+    /// <summary>See <see cref="Tool.HasSaidEnough"/>.</summary>
+    public bool AreEnough { get; private set; }
+
+    /// <summary>False = nothing has come.</summary>
+    public bool PassOn(int timeoutMs)
+    {
+        byte[] part = new byte[PartBytes];
+        int size = Libc.poll([pipe, Readable], 1, timeoutMs) > 0
+            ? (int)Libc.read(pipe, part, part.Length)
+            : 0;
+        foreach (byte next in part.AsSpan(..Math.Max(size, 0)))
+        {
+            _line.Add(next);
+            if (next == '\n' || _line.Count == PartBytes)
+            {
+                EndLine();
+            }
+        }
+
+        return size > 0;
+    }
+
+    /// <summary>When the program has ended. Returns the last of what it has said.</summary>
+    public string Finish()
+    {
+        while (PassOn(0))
+        {
+            // Until the pipe is empty.
+        }
+
+        EndLine();
+        return RawText.Decode([.. _said]);
+    }
+
+    private void EndLine()
+    {
+        byte[] line = [.. _line];
+        _line.Clear();
+        string text = RawText.Decode(line);
+        if (line is [] || AreEnough || progress.Take(text))
+        {
+            return;
+        }
+
+        ServerLog.PassOn(line);
+        _said.AddRange(line);
+        _said.RemoveRange(0, Math.Max(0, _said.Count - KeptBytes));
+        AreEnough = tool.HasSaidEnough?.Invoke(text) == true;
+    }
+}
