@@ -50,7 +50,7 @@ internal sealed class Verbs(Output output)
         Verb(
             "init", "Make this server the primary of a new cluster. Restarts it once.",
             [Name, .. OfMember, Allow, AllowTrust, AuthorityFile, NoRestart],
-            g => new Init(SetupOptions.Of(g), Server(g), output).Run(),
+            g => Init.Run(SetupOptions.Of(g), Server(g), output),
             "init", "init --name shop --address 10.0.1.11 --zone A --allow 10.0.0.0/16"),
         Verb(
             "token", "Print the command with which another host joins.", [Ttl, List, Revoke],
@@ -72,11 +72,11 @@ internal sealed class Verbs(Output output)
         Verb(
             "reinit", "Copy the database to this standby again. Its old data is set aside.",
             [Yes, StallLimit, CloneWith],
-            g => new Reinit(SetupOptions.Of(g), Server(g), output).Run(),
+            g => Reinit.Run(SetupOptions.Of(g), Server(g), output),
             "reinit", "reinit --clone-command 'pgbackrest --stanza=db --pg1-path=%p restore'"),
         Verb(
             "undo", "Take back an init, a join or a reinit that has not finished.", [],
-            g => new Undo(Server(g), output).Run(), "undo"),
+            g => Undo.Run(SetupOptions.Of(g), Server(g), output), "undo"),
     ];
 
     private Command[] ViewVerbs() =>
@@ -174,7 +174,7 @@ internal sealed class Verbs(Output output)
 
         var server = ServerFinder.FindOrCreate(
             directory, () => Enrollment.Fetch(contact, token.Value).Major, output);
-        return new Join(options, server, output).Run(contact, () => token.Value);
+        return Join.Run(options, server, output, contact, () => token.Value);
     }
 
     private static ExitCode Token(ParseResult given, Tokens tokens) =>

@@ -102,10 +102,11 @@ public sealed class FileTests : IDisposable
         File.Copy($"{Golden}/enrollment.json", $"{server.Home}/enrollment.json");
 
         var journal = Journal.Read(server)!;
-        journal.Enter(journal.Stage, server);
+        journal.Save();
 
         Assert.Equal(
-            (Stage.Copying, "10.0.1.12:5432"), (journal.Stage, $"{journal.Member.Server}"));
+            ("Copying", "10.0.1.12:5432"),
+            (journal.Progress.Stage, $"{journal.Membership.Member.Server}"));
         using var golden = JsonDocument.Parse(text);
         using var written = JsonDocument.Parse(File.ReadAllText(Journal.PathOf(server)));
         Assert.True(JsonElement.DeepEquals(golden.RootElement, written.RootElement));

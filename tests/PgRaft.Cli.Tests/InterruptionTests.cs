@@ -13,7 +13,7 @@ public sealed class InterruptionTests : ProgramTest
 
         Assert.InRange(await first.CutAtEachStepAsync(first.Init), 12, 20);
         string[] join = [.. second.Join(await first.JsonAsync("token")), "--replace"];
-        Assert.InRange(await second.CutAtEachStepAsync(join), 35, 70);
+        Assert.InRange(await second.CutAtEachStepAsync(join), 55, 100);
 
         Assert.Equal("1", await second.SqlAsync("TABLE t"));
         Assert.Equal("1\n2", await first.SqlAsync("SELECT node_id FROM pgraft.nodes ORDER BY 1"));
@@ -34,7 +34,7 @@ public sealed class InterruptionTests : ProgramTest
         string[] join = [.. second.Join(invitation), "--replace"];
 
         foreach (string step in
-            (string[])["secret", "data.old", "standby.signal", "base", "setup.jsonAdding"])
+            (string[])["secret", "base", "standby.signal", "backup_label", "setup.jsonAdding"])
         {
             await second.CutAsync(step, join);
             await second.ExpectAsync(3, "another --zone", [.. join, "--zone", "B"]);

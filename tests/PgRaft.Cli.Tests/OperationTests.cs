@@ -9,14 +9,14 @@ public sealed class OperationTests : ProgramTest
     {
         var (first, invitation) = await NewClusterAsync();
         var second = await JoinAsync(invitation);
-        await second.ExpectAsync(3, "writes would stop", "reinit");
+        await second.ExpectAsync(3, "cannot be spared", "reinit");
         var third = await JoinAsync(await second.JsonAsync("token"));
         await first.AwaitHealthyAsync();
         await first.ExpectAsync(3, "is the primary", "reinit");
         await third.ExpectAsync(3, "is node 3", "undo");
         await third.SqlAsync("ALTER SYSTEM SET work_mem = '7MB'");
-        File.CreateSymbolicLink($"{third.Data}/pg_tblspc/1", third.Root);
-        await third.ExpectAsync(3, "tablespaces", "reinit");
+        File.CreateSymbolicLink($"{third.Data}/pg_tblspc/1", $"{third.Data}/base");
+        await third.ExpectAsync(3, "cannot be replaced", "reinit");
         File.Delete($"{third.Data}/pg_tblspc/1");
 
         await third.CutAsync("setup.jsonCopying", ["reinit"]);

@@ -69,11 +69,29 @@ internal sealed class Exchange(Places places)
         Disk.SyncFileSystem(".");
     }
 
+    /// <summary>Moves entries while no server may start on a part of them: PG_VERSION leaves the
+    /// data directory first, and arrives last. It can be repeated, and replaces nothing.</summary>
+    /// <param name="from">A directory.</param>
+    /// <param name="to">Another. One of the two is the data directory, in which the program works.
+    /// </param>
+    /// <param name="isMoved">By the entry's name.</param>
+    public static void Move(string from, string to, Func<string, bool> isMoved)
+    {
+        bool arrives = Files.IsSameFile(to, ".");
+        foreach (string name in
+            Files.Names(from).Where(isMoved).OrderBy(name => (name == "PG_VERSION") == arrives))
+        {
+            Files.Rename($"{from}/{name}", Files.Exists($"{to}/{name}")
+                ? throw new CommandException(
+                    ExitCode.Refused, $"\"{to}/{name}\" is in the way", "Move it away.")
+                : $"{to}/{name}");
+        }
+    }
+
     /// <summary>When the new data is complete. After a power failure it must still be.</summary>
     public void Seal()
     {
-        places.Of(Copy).ForEach(place => Disk.SyncFileSystem(place.Path));
-        Disk.SyncFileSystem(Copy);
+        places.Flush(Copy);
         Files.WritePrivate(List, string.Concat(Files.Names(Copy).Where(IsData)
             .Select(name => $"{InodeOf($"{Copy}/{name}")} {name}\n")));
     }

@@ -9,15 +9,25 @@ using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
 
-internal sealed partial class Layout(TaskSettings settings, Places places)
+internal sealed partial class Layout(string memberDirectory, Places places)
 {
     private const string Mounts = "/proc/self/mounts";
     private const string Cannot = "so the data cannot be replaced";
+
+    /// <summary>For the postmaster's task.</summary>
+    public Layout(TaskSettings settings, Places places)
+        : this(settings.MemberDirectory, places)
+    {
+    }
 
     /// <summary>PostgreSQL's programs copy and rewind no other link than pg_wal.</summary>
     public static string? FindUnknownLink(string directory) => Files.Names(directory).Find(
         name => Exchange.IsData(name) && name != Wal.Directory
             && Files.IsLink($"{directory}/{name}"));
+
+    /// <summary>Nothing can be renamed into or out of one. The path has no links.</summary>
+    public static bool IsMountPoint(string path) =>
+        Files.IsMountPoint(path) || MountPoints().Contains(path);
 
     /// <summary>With what to do; null = there is none.</summary>
     public string? FindObstacle()
@@ -44,7 +54,7 @@ internal sealed partial class Layout(TaskSettings settings, Places places)
             : FindUnknownLink(".") is { } link
                 ? $"{link} in the data directory is a link, {Cannot}; only pg_wal and tablespaces "
                     + "may lie elsewhere"
-            : IsReplaced(Libc.RealPath(settings.MemberDirectory))
+            : IsReplaced(Libc.RealPath(memberDirectory))
                 ? $"pgraft.data_dir lies in one of PostgreSQL's own directories, {Cannot}; move it"
             : own.Find(place => IsReplaced(Libc.RealPath(place.Path))) is { } inside
                 ? $"{inside.Link} leads into one of PostgreSQL's own directories, {Cannot}; "

@@ -19,14 +19,30 @@ namespace PgRaft.Cli.Rejoin;
 /// <param name="IsWal">Otherwise it has a tablespace.</param>
 internal sealed record Place(string Link, string Target, string Path, bool IsWal);
 
-internal sealed partial class Places(TaskSettings settings)
+/// <param name="data">The data directory, in which the program works.</param>
+/// <param name="number">In the names of copies; no other server on this host has it.</param>
+/// <param name="isTablespaceEntry">Whether this PostgreSQL makes such an entry in a tablespace.
+/// </param>
+internal sealed partial class Places(
+    string data, string number, Func<string, bool> isTablespaceEntry)
 {
     private const int MostCopies = 100;
 
+    /// <summary>For the postmaster's task.</summary>
+    public Places(TaskSettings settings)
+        : this(settings.Data, settings.NodeId, name => name == settings.TablespaceEntry)
+    {
+    }
+
+    public string Data => data;
+
     public static bool IsOfCopy(Place place) => CopyName().IsMatch(place.Path);
 
+    public bool IsOwnCopy(Place place) => IsOfCopy(place)
+        && Path.GetFileName(place.Path).StartsWith($"pgraft.{number}.", StringComparison.Ordinal);
+
     public bool IsOwnEntry(Place place, string name) =>
-        place.IsWal ? Wal.IsEntry(name) : name == settings.TablespaceEntry;
+        place.IsWal ? Wal.IsEntry(name) : isTablespaceEntry(name);
 
     /// <summary>Those of the data in a directory.</summary>
     public List<Place> Of(string directory) =>
@@ -36,6 +52,13 @@ internal sealed partial class Places(TaskSettings settings)
             .Where(link => Files.IsLink($"{directory}/{link}"))
             .Select(link => Resolve(link, Files.ReadLink($"{directory}/{link}"))),
     ];
+
+    /// <summary>Makes the data in a directory durable, wherever its parts lie.</summary>
+    public void Flush(string directory)
+    {
+        Of(directory).ForEach(place => Disk.SyncFileSystem(place.Path));
+        Disk.SyncFileSystem(directory);
+    }
 
     /// <summary>A copy's directory goes too, unless somebody has put something in it.</summary>
     public void Empty(Place place)
@@ -71,10 +94,10 @@ internal sealed partial class Places(TaskSettings settings)
     /// <param name="taken">It is none of these, and is added to them.</param>
     public string ChooseNew(string beside, bool isWal, List<Place> taken)
     {
-        string start = $"{CopyName().Replace(beside, "")}/pgraft.{settings.NodeId}.";
-        foreach (int number in Enumerable.Range(1, MostCopies))
+        string start = $"{CopyName().Replace(beside, "")}/pgraft.{number}.";
+        foreach (int count in Enumerable.Range(1, MostCopies))
         {
-            var place = new Place("", "", $"{start}{number}", isWal);
+            var place = new Place("", "", $"{start}{count}", isWal);
             if (taken.Any(other => Files.IsSameFile(other.Path, place.Path)))
             {
                 continue;
@@ -121,13 +144,13 @@ internal sealed partial class Places(TaskSettings settings)
         bool isWal = link == Wal.Directory;
         string path = target.StartsWith('/')
             ? target
-            : Libc.RealPath($"{settings.Data}/{(isWal ? "" : "pg_tblspc/")}{target}");
+            : Libc.RealPath($"{data}/{(isWal ? "" : "pg_tblspc/")}{target}");
         return new(link, target, $"/{path[1..].TrimEnd('/')}", isWal);
     }
 
     // WAL and a tablespace may share a place.
     private string IsolationOf(Place place) =>
-        $"{place.Path}/pgraft.{settings.NodeId}.rewind{(place.IsWal ? "_wal" : "")}";
+        $"{place.Path}/pgraft.{number}.rewind{(place.IsWal ? "_wal" : "")}";
 
     private IEnumerable<string> OwnEntries(Place place, string directory) =>
         Files.Names(directory).Where(name => IsOwnEntry(place, name));

@@ -33,14 +33,15 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
     /// lock of the node id until it is done.</summary>
     public static bool HasJoined(Session primary, Journal journal)
     {
-        var member = journal.Member;
-        if (journal.Stage == Stage.Adding)
+        var (member, progress) = (journal.Membership.Member, journal.Progress);
+        if (progress.Stage == NewMember.Adding)
         {
             primary.Execute($"SELECT pg_advisory_lock({LockSpace}, {member.NodeId})::text");
         }
 
         return member.IsReplica
-            ? journal.Stage >= Stage.Adding && IsListedReplica(primary, member)
+            ? progress.Stage is NewMember.Adding or Progress.Done
+                && IsListedReplica(primary, member)
             : NodeAt(primary, member) == member.NodeId;
     }
 

@@ -1,10 +1,12 @@
-// The copy of the database for join and reinit. It is made and checked as the postmaster's is
-// (Rejoin/BaseBackup.cs), but its place is an empty directory, and it brings its settings.
+// The steps with which an operation replaces a server's data: set the old data aside, make a copy,
+// and put it in place. The copy is made as the server makes its own (Rejoin/CopyMaker.cs), with WAL
+// and tablespaces beside the old ones, and the data directory stays where it is.
 //
-// Old data is renamed, and only data that was never used is deleted. The copy goes into a directory
-// with a random name, so an interrupted one is removed without a look at anything else. It loses
-// its source's identity there, and becomes a data directory with the last entry that moves up.
-// Threading: one thread. Failure: CommandException; see Journal.
+// The server's own task keeps the directory startable, because the next start continues it. Here
+// nothing may start in between, so PG_VERSION leaves first and arrives last. Only data that was
+// never used is deleted. The copy goes into a directory with a random name, because a program that
+// fills it can outlive a pgraft that is killed.
+// Threading: one thread, which works in the data directory. Failure: CommandException; see Runner.
 using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using PgRaft.Cli.Cluster;
@@ -14,38 +16,67 @@ using PgRaft.Cli.Rejoin;
 
 namespace PgRaft.Cli.Setup;
 
-internal sealed partial class DataCopy(LocalServer server, Installation installation, Output output)
+internal sealed partial class DataCopy(Journal journal, Installation installation, Output output)
     : IToolRunner
 {
-    public const string PartialName = "pgraft.partial.";
-    public const string OldName = ".old.";
+    public const string Copying = "Copying";
+    public const string Placing = "Placing";
 
-    private readonly UnusedCluster _contents = new(installation);
+    private const string PartialName = "pgraft.partial.";
+    private const string OldName = ".old.";
 
-    /// <summary>Null if the data directory is empty.</summary>
-    public OldData? FindOld()
+    // Nothing can be moved out of a mount point, so there the old data stays within.
+    private const string OldWithin = $"pgraft{OldName}";
+
+    // Above every node id, which names the copies that a server makes by itself.
+    private const int LeastCopyNumber = 100_000;
+
+    private readonly LocalServer _server = journal.Server;
+    private readonly Progress _progress = journal.Progress;
+
+    /// <summary>Settings, keys and logs in the data directory stay. Otherwise they go with the old
+    /// data, and the copy brings the primary's.</summary>
+    public bool KeepsOwnFiles { get; init; }
+
+    private string Partial => $"{_server.Data}/{_progress.Copy}";
+
+    private Places Places => PlacesOf(_server, _progress.CopyNumber);
+
+    /// <summary>Those that a journal names are renamed and deleted.</summary>
+    public static bool HasOwnPaths(LocalServer server, Progress progress)
     {
-        if (Files.List(server.Data).Length == 0)
+        static bool Fits(string? path, string start) => path is null
+            || (path.StartsWith(start, StringComparison.Ordinal)
+                && !path[start.Length..].Contains('/'));
+
+        return Fits(progress.Copy, PartialName)
+            && (Fits(progress.Old?.Aside, server.Data + OldName)
+                || Fits(progress.Old?.Aside, $"{server.Data}/{OldWithin}"));
+    }
+
+    /// <summary>Null if the data directory is empty. Refuses data that cannot be moved.</summary>
+    public static OldData? FindOld(LocalServer server, Installation installation)
+    {
+        if (Files.Names(server.Data).All(Stays))
         {
             return null;
         }
 
-        if (Files.IsMountPoint(server.Data))
+        Directory.SetCurrentDirectory(server.Data);
+        if (new Layout(server.RaftDirectory, PlacesOf(server, null)).FindObstacle() is { } obstacle)
         {
-            throw new CommandException(
-                ExitCode.Refused, $"\"{server.Data}\" is a mount point, and cannot be set aside",
-                "Stop the server, move all out of that directory, and run this again.");
+            throw new CommandException(ExitCode.Refused, obstacle);
         }
 
         bool wasMember =
             ConfigText.Filter(Files.Read(server.AutoConf), n => n == "pgraft.role") != "";
+        string aside = server.Data + (Layout.IsMountPoint(server.Data) ? $"/{OldWithin}" : OldName);
         return new(
-            $"{server.Data}{OldName}{DateTime.UtcNow:yyyyMMdd-HHmmss}",
-            installation.SystemId(server.Data),
-            !wasMember && _contents.WhyUsed(server) is null, wasMember);
+            $"{aside}{DateTime.UtcNow:yyyyMMdd-HHmmss}", installation.SystemId(server.Data),
+            !wasMember && new UnusedCluster(installation).WhyUsed(server) is null, wasMember);
     }
 
-    public void RequireRoom(Session primary)
+    public static void RequireRoom(LocalServer server, Session primary)
     {
         long needed = (long)primary.Value("pg_tablespace_size('pg_default')")!;
         long free = new DriveInfo(Files.NearestExisting(server.Data)).AvailableFreeSpace;
@@ -59,164 +90,212 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
         }
     }
 
-    /// <summary>Takes the journal to <see cref="Stage.Starting"/>.</summary>
-    /// <param name="journal">At any stage.</param>
+    /// <summary>Stops the server, and leaves a data directory without data.</summary>
+    public void SetAside()
+    {
+        EnterDataDirectory();
+        if (_progress.Old is { } old)
+        {
+            if (!Files.Exists(old.Aside) || _server.Major is not null)
+            {
+                RequireUnchanged(old);
+                Control().Stop();
+                Files.CreateDirectory(old.Aside);
+                File.SetUnixFileMode(old.Aside, File.GetUnixFileMode(_server.Data));
+            }
+
+            Exchange.Move(_server.Data, old.Aside, IsReplaced);
+        }
+    }
+
+    /// <summary>Undoes <see cref="SetAside"/>.</summary>
+    public void PutOldBack()
+    {
+        if (_progress.Old is { } old && Files.Exists(old.Aside))
+        {
+            EnterDataDirectory();
+            File.SetUnixFileMode(_server.Data, File.GetUnixFileMode(old.Aside));
+            Exchange.Move(old.Aside, _server.Data, _ => true);
+            Files.Delete(old.Aside);
+        }
+
+        if (_progress.WasRunning)
+        {
+            Control().Start();
+        }
+    }
+
     /// <param name="cluster">Has the primary.</param>
     /// <param name="command">Takes the place of pg_basebackup.</param>
-    /// <param name="adapt">Gets the directory of the complete copy.</param>
-    public void Run(
-        Journal journal, ClusterAccess cluster, CloneCommand? command, Action<string>? adapt = null)
+    public void Copy(ClusterAccess cluster, CloneCommand? command)
     {
-        if (journal.Stage == Stage.Preparing)
+        using var primary = cluster.OpenPrimary();
+        primary.Rows(
+            "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE "
+                + "application_name = $1",
+            _progress.Copy);
+        Discard();
+        MakeRoom(primary);
+        _progress.Copy = PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
+        _progress.CopyNumber ??= RandomNumberGenerator.GetInt32(LeastCopyNumber, int.MaxValue);
+        journal.Save();
+        output.Step("Copy", command is null
+            ? $"from {primary.Server}, after a checkpoint there"
+            : $"for the primary {primary.Server}");
+        new CopyMaker(Places, Partial, command, (text, _) => output.Step("Copy", text))
         {
-            SetAside(journal);
-        }
+            Options = ["--progress", "--no-manifest"],
+        }.Run(Identify(primary.Server), _progress.Old is { } old ? Places.Of(old.Aside) : []);
+        Places.Flush(Partial);
+        MakeStandby(Partial);
+    }
 
-        if (journal.Stage <= Stage.Copying)
+    /// <summary>Removes a copy of which nothing is in place.</summary>
+    public void Discard()
+    {
+        if (_progress.Copy is not null && Files.Exists(Partial))
         {
-            string copy = Copy(journal, cluster, command);
-            MakeStandby(copy);
-            adapt?.Invoke(copy);
-            journal.Enter(Stage.Placing, server);
-        }
-
-        if (journal.Stage == Stage.Placing)
-        {
-            Place($"{server.Data}/{journal.Copy}");
-            journal.Enter(Stage.Starting, server);
-        }
-
-        // A member may have been promoted by now.
-        if (journal is { Stage: Stage.Starting, Verb: "join" })
-        {
-            RequireCopy(journal);
+            EnterDataDirectory();
+            Places.EmptyUnused(Places.Of(Partial).Where(Places.IsOwnCopy));
+            Files.Delete(Partial);
         }
     }
 
-    public void RequireCopy(Journal journal)
+    public void Place()
     {
-        if (installation.SystemId(server.Data) != journal.SystemId
-            || !File.Exists($"{server.Data}/standby.signal"))
+        if (!Files.Exists(Partial))
         {
-            throw new CommandException(
-                ExitCode.Refused, $"\"{server.Data}\" is no longer the copy that pgraft has made",
-                "It is left as it is. Stop the server, move that data away, and undo the join.");
+            return;
         }
+
+        EnterDataDirectory();
+        string autoConf = $"{Partial}/{Path.GetFileName(_server.AutoConf)}";
+        if (KeepsOwnFiles && Files.Exists(autoConf) && Files.Exists(_server.AutoConf))
+        {
+            string role = ConfigText.Filter(Files.Read(autoConf), name => name == "pgraft.role");
+            Files.Edit(_server.AutoConf, text => ConfigText.Append(
+                ConfigText.Filter(text, name => name is not ("pgraft.role" or "primary_conninfo")
+                    && !name.StartsWith("recovery_target", StringComparison.Ordinal)),
+                role));
+        }
+
+        Exchange.Move(Partial, _server.Data, name => !Stays(name)
+            && (IsReplaced(name) || !Files.Exists($"{_server.Data}/{name}")));
+        Files.Delete(Partial);
     }
 
-    public void RemoveUnfinished(Journal journal)
+    /// <summary>Undoes <see cref="Place"/>, if all files were the copy's. The server is down.
+    /// </summary>
+    public void TakeBack()
     {
-        if (journal.Copy is { Length: > 0 } name && Directory.Exists(server.Data))
+        if (_server.Major is not null || Files.Exists(Partial))
         {
-            Files.Delete($"{server.Data}/{name}");
+            EnterDataDirectory();
+            Files.CreateDirectory(Partial);
+            Exchange.Move(_server.Data, Partial, name => name != _progress.Copy && !Stays(name));
         }
     }
 
     /// <summary>Returns where the old data stays; null = there is none.</summary>
-    public string? DisposeOfOld(Journal journal)
+    public string? DisposeOfOld()
     {
-        if (journal.Old is not { } old || !Directory.Exists(old.Aside))
+        if (_progress.Old is not { } old || !Files.Exists(old.Aside))
         {
             return null;
         }
 
         // Its configuration may be all that somebody has put into it.
-        if (old.IsUnused && server.Config != server.Data && _contents.WhyUsed(old.Aside) is null)
+        if (old.IsUnused && _server.Config != _server.Data
+            && new UnusedCluster(installation).WhyUsed(old.Aside) is null)
         {
             Files.Delete(old.Aside);
             return null;
         }
 
         output.Step("Old data", $"{old.Aside}; delete it when you no longer need it");
+        foreach (var place in Places.Of(old.Aside))
+        {
+            output.Step(
+                "Old data",
+                $"its {place.Link} is in {place.Path}; do not delete the new directories pgraft.* "
+                    + "with it");
+        }
+
         return old.Aside;
     }
 
-    private void SetAside(Journal journal)
-    {
-        if (journal.Old is not { } old || Directory.Exists(old.Aside))
-        {
-            return;
-        }
+    string IToolRunner.Run(Tool tool) => installation.Run(tool, ShowProgress);
 
-        if (installation.SystemId(server.Data) != old.SystemId
-            || (old.IsUnused && _contents.WhyUsed(server) is not null))
+    private static bool Stays(string name) =>
+        name == "lost+found" || name.StartsWith(OldWithin, StringComparison.Ordinal);
+
+    private static Places PlacesOf(LocalServer server, int? copyNumber) => new(
+        server.Data, $"{copyNumber}", name => name.StartsWith("PG_", StringComparison.Ordinal));
+
+    // pgraft's marks in the data directory, and the signals, are about the data that is there.
+    private bool IsReplaced(string name) => !Stays(name)
+        && (!KeepsOwnFiles || Exchange.IsData(name) || name is "recovery.signal" or "promote"
+            || (name.StartsWith("pgraft", StringComparison.Ordinal)
+                && Path.GetExtension(name) != ".conf"));
+
+    private ServerControl Control() => new(_server, installation, journal.Membership.Launch);
+
+    private void RequireUnchanged(OldData old)
+    {
+        if (installation.SystemId(_server.Data) != old.SystemId
+            || (old.IsUnused && new UnusedCluster(installation).WhyUsed(_server) is not null))
         {
             throw new CommandException(
                 ExitCode.Refused,
-                $"the data in \"{server.Data}\" has changed since this was begun");
+                $"the data in \"{_server.Data}\" has changed since this was begun");
         }
-
-        new ServerControl(server, installation, journal.Launch).Stop();
-        Files.Rename(server.Data, old.Aside);
     }
 
-    private string Copy(Journal journal, ClusterAccess cluster, CloneCommand? command)
+    private void EnterDataDirectory()
     {
-        using var primary = cluster.OpenPrimary();
+        if (!Libc.MayWrite(_server.Data))
+        {
+            Files.CreateDirectory(_server.Data);
+        }
 
-        // A pg_basebackup outlives a pgraft that is killed.
-        primary.Rows(
-            "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE "
-                + "application_name = $1",
-            journal.Copy);
-        RemoveUnfinished(journal);
-        if (Files.List(server.Data) is [var entry, ..])
+        Directory.SetCurrentDirectory(_server.Data);
+    }
+
+    private void MakeRoom(Session primary)
+    {
+        EnterDataDirectory();
+        if (Files.Names(_server.Data).Find(IsReplaced) is { } entry)
         {
             throw new CommandException(
-                ExitCode.Refused, $"\"{entry}\" is in the way",
-                "The data directory has to be empty.");
+                ExitCode.Refused, $"\"{_server.Data}/{entry}\" is in the way", "Move it away.");
         }
 
-        Files.CreateDirectory(server.Data);
-        journal.Copy = PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
-        journal.Enter(Stage.Copying, server);
-        string copy = $"{server.Data}/{journal.Copy}";
-        var source = Identify(primary.Server, journal);
-        if (command is null)
+        // Release 1.2 has moved the server's own files aside too.
+        if (KeepsOwnFiles && _progress.Old is { } old)
         {
-            output.Step("Copy", $"from {primary.Server}, after a checkpoint there");
-            BaseBackup.Take(source, copy, "--progress", "--no-manifest");
+            Exchange.Move(old.Aside, _server.Data, name => !Stays(name) && !IsReplaced(name));
         }
-        else
+
+        // The copy gets the permissions of the directory, and a new server the primary's.
+        if (Files.Names(_server.Data).All(Stays))
         {
-            output.Step("Copy", "by the clone command");
-            BaseBackup.Restore(source, copy, command);
-
-            // Such a command prepares a recovery of its own, in the directory that it was given.
-            File.Delete($"{copy}/recovery.signal");
-            Files.Edit($"{copy}/postgresql.auto.conf", text => text.Replace(
-                Files.AsBytes(copy), Files.AsBytes(server.Data), StringComparison.Ordinal));
+            string mode = (string)primary.Value("current_setting('data_directory_mode')")!;
+            Disk.SetMode(_server.Data, Convert.ToInt32(mode, 8));
         }
-
-        foreach (string path in Files.List($"{copy}/pg_tblspc").Append(copy))
-        {
-            Disk.SyncFileSystem(path);
-        }
-
-        return copy;
     }
 
-    private Source Identify(Endpoint primary, Journal journal)
+    private Source Identify(Endpoint primary)
     {
         var login = new ConnectionString(
-            $"{ReplicationLogin.ConnInfo(server.PasswordFile, primary)} "
-                + $"application_name={journal.Copy}");
-        var source =
-            new Source(this, login, login.To(primary.Host, $"{primary.Port}", journal.Major));
+            $"{ReplicationLogin.ConnInfo(_server.PasswordFile, primary)} "
+                + $"application_name={_progress.Copy}");
+        var source = new Source(
+            this, login, login.To(primary.Host, $"{primary.Port}", journal.Membership.Major));
         source.Identify();
-        return $"{source.Identity.SystemId}" == journal.SystemId
+        return $"{source.Identity.SystemId}" == journal.Membership.SystemId
             ? source
             : throw new CommandException(
                 ExitCode.Refused, $"{primary} has another database than this cluster's");
-    }
-
-    string IToolRunner.Run(Tool tool)
-    {
-        var result = Programs.TryRun(
-            tool.Path ?? installation.PathOf(tool.Name), tool.Arguments, isProgress: ShowProgress,
-            variables: tool.Environment);
-        return Programs.Checked(tool.Name, result)
-            + (tool.AnswersWithWarnings ? $"\n{result.Errors}" : "");
     }
 
     private bool ShowProgress(string line)
@@ -235,15 +314,20 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
     {
         string model = $"{copy}/PG_VERSION";
         Files.WriteLike(model, $"{copy}/standby.signal", "");
-        Files.Edit(
-            $"{copy}/postgresql.auto.conf",
-            text => ConfigText.Filter(text, n => n == "pgraft.role" || !Enrollment.IsOfOneHost(n)));
-        File.Delete($"{copy}/{Configuration.FileName}");
+
+        // A clone command prepares a recovery of its own, in the directory that it was given.
+        Files.Delete($"{copy}/recovery.signal");
+        Files.Edit($"{copy}/postgresql.auto.conf", text => ConfigText.Filter(
+            text.Replace(
+                Files.AsBytes(copy), Files.AsBytes(_server.Data), StringComparison.Ordinal),
+            n => n == "pgraft.role" || !Enrollment.IsOfOneHost(n)));
+        Files.Delete($"{copy}/{Configuration.FileName}");
 
         // A link to a file is not copied, and Debian keeps these elsewhere.
-        string[] needed =
-            server.Config == server.Data ? ["postgresql.conf", "pg_hba.conf", "pg_ident.conf"] : [];
-        foreach (string name in needed.Where(name => !File.Exists($"{copy}/{name}")))
+        string[] needed = _server.Config == _server.Data
+            ? ["postgresql.conf", "pg_hba.conf", "pg_ident.conf"]
+            : [];
+        foreach (string name in needed.Where(name => !Files.Exists($"{copy}/{name}")))
         {
             Files.WriteLike(model, $"{copy}/{name}", "");
         }
@@ -252,25 +336,6 @@ internal sealed partial class DataCopy(LocalServer server, Installation installa
             ConfigText.WithoutInclude(text),
             name => name is not ("data_directory" or "hba_file" or "ident_file")
                 && !name.StartsWith("pgraft.", StringComparison.Ordinal)));
-    }
-
-    private void Place(string copy)
-    {
-        if (!Directory.Exists(copy))
-        {
-            return;
-        }
-
-        File.SetUnixFileMode(server.Data, File.GetUnixFileMode(copy));
-        foreach (string entry in Files.List(copy).OrderBy(e => Path.GetFileName(e) == "PG_VERSION"))
-        {
-            string target = $"{server.Data}/{Path.GetFileName(entry)}";
-            Files.Rename(entry, Path.Exists(target)
-                ? throw new CommandException(ExitCode.Refused, $"\"{target}\" is in the way")
-                : target);
-        }
-
-        Files.Delete(copy);
     }
 
     [GeneratedRegex(@"[0-9]+/([0-9]+) kB \(([0-9]+)%\)")]

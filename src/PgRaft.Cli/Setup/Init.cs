@@ -2,124 +2,143 @@
 //
 // The server may be in production. So all checks come before the first change, and if it does not
 // come up with pgraft, it gets its old configuration back at once.
-// Threading: one thread. Failure: CommandException; see Journal.
+// Threading: one thread. Failure: CommandException; see Runner.
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Setup;
 
-internal sealed class Init(SetupOptions options, LocalServer server, Output output)
+internal class Init(Journal journal, SetupOptions options, Output output)
+    : Operation(journal, options, output)
 {
-    public ExitCode Run()
+    public const string Verb = "init";
+
+    public override IReadOnlyList<Step> Steps =>
+    [
+        new(Progress.Preparing, Configure, Restore) { UndoesOnFailure = true },
+        new("Restarting", Restart, Step.Nothing) { Check = RequireRestart, UndoesOnFailure = true },
+        new("Adding", CreateCluster),
+    ];
+
+    protected InitPlan Plan => new(Options, Server, Installation, Output);
+
+    public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
         var installation = Installation.Find(server, server.Major ?? throw new CommandException(
             ExitCode.Failed, $"\"{server.Data}\" has no database",
             "Check -D, or create one with initdb, pg_createcluster or postgresql-setup."));
         using var exclusive = new SetupLock(server);
-        var plan = new InitPlan(options, server, installation, output);
-        var journal = Journal.Read(server) ?? plan.Begin();
-        journal.RequireSame("init", options);
-        if (installation.SystemId(server.Data) != journal.SystemId)
+        var journal =
+            Journal.Read(server) ?? new InitPlan(options, server, installation, output).Begin();
+        journal.RequireSame(Verb, options);
+        var membership = journal.Membership;
+        if (installation.SystemId(server.Data) != membership.SystemId)
         {
             throw new CommandException(
                 ExitCode.Refused, $"\"{server.Home}\" belongs to another database",
                 "If that is gone, delete this directory.");
         }
 
-        var control = new ServerControl(server, installation, journal.Launch);
-        if (journal.Stage == Stage.Preparing)
-        {
-            PrepareOrUndo(journal, () => Prepare(journal, plan, installation, control));
-        }
-
-        if (journal.Stage != Stage.Done)
-        {
-            journal.Complete(server, () => CreateCluster(plan, control));
-        }
-
-        output.Step("Cluster", $"{journal.Cluster}; this server is node {journal.Member.NodeId}");
+        new Runner(new Init(journal, options, output)).Complete();
+        output.Step(
+            "Cluster", $"{membership.Cluster}; this server is node {membership.Member.NodeId}");
         return new Tokens(new ClusterAccess(server, output), output).Print(Tokens.UsualTime);
     }
 
-    private void PrepareOrUndo(Journal journal, Func<bool> prepare)
+    private void Configure()
     {
-        bool isPrepared;
-        try
+        new Secrets(Server).Create(Membership.Member);
+        if (!Configuration.IsInstalled)
         {
-            isPrepared = prepare();
+            Configuration.Install(
+                Configuration.TextOf(Plan.Settings(Membership)), Membership.Rules, Output);
         }
-        catch (Exception e)
-        {
-            var failure = CommandException.From(e);
-            output.Step("Failed", failure.Message);
-            new Undo(server, output).TakeBack(journal, !options.NoRestart);
-            throw failure.With(ExitCode.Failed, "The server has its old configuration again.");
-        }
-
-        if (!isPrepared)
-        {
-            throw new CommandException(
-                ExitCode.Unfinished, "the server needs a restart",
-                "Restart it, and run the same command again.");
-        }
-
-        journal.Enter(Stage.Adding, server);
     }
 
-    // False if the restart is left to the user.
-    private bool Prepare(
-        Journal journal, InitPlan plan, Installation installation, ServerControl control)
+    private void RequireRestart()
     {
-        new Secrets(server).Create(journal);
-        var configuration = new Configuration(server, installation, journal.Launch);
-        if (!configuration.IsInstalled)
+        if (Options.NoRestart && !HasPgraft())
         {
-            configuration.Install(
-                Configuration.TextOf(plan.Settings(journal)), journal.Rules, output);
+            throw new CommandException(
+                ExitCode.Unfinished, "the server needs a restart", "Restart it.");
+        }
+    }
+
+    private void Restart()
+    {
+        if (!HasPgraft())
+        {
+            Control.Stop();
+            Control.Start();
+            Output.Step("Restart", "pgraft is loaded");
         }
 
-        if (!HasPgraft(plan))
-        {
-            if (options.NoRestart)
-            {
-                return false;
-            }
-
-            control.Stop();
-            control.Start();
-            output.Step("Restart", "pgraft is loaded");
-        }
-
-        using var session = plan.Open();
-        var login = new ClusterAccess(server, output).Login!;
+        using var session = Plan.Open();
+        var login = new ClusterAccess(Server, Output).Login!;
         ClusterRoles.Create(session, login);
 
         // As the other members will: what fails here can still be taken back.
-        using var own = login.Open(journal.Member.Server, Session.Patient);
-        Wait.For(output, options.StallLimit, () => Member.WhyNotWaiting(own));
-        return true;
+        using var own = login.Open(Membership.Member.Server, Session.Patient);
+        Wait.For(Output, Options.StallLimit, () => Member.WhyNotWaiting(own));
     }
 
-    private bool HasPgraft(InitPlan plan)
+    private bool HasPgraft()
     {
-        using var session = server.Postmaster is null || server.IsStopping ? null : plan.Open();
+        using var session = Server.Postmaster is null || Server.IsStopping ? null : Plan.Open();
         return session?.IsTrue(InitPlan.IsLoaded) == true;
     }
 
-    private void CreateCluster(InitPlan plan, ServerControl control)
+    private void CreateCluster()
     {
-        control.Start();
-        var cluster = new ClusterAccess(server, output);
-        using var session = plan.Open();
-        Wait.For(output, options.StallLimit, () => Member.WhyNotWaiting(session));
+        Control.Start();
+        var cluster = new ClusterAccess(Server, Output);
+        using var session = Plan.Open();
+        Wait.For(Output, Options.StallLimit, () => Member.WhyNotWaiting(session));
         session.Execute(
             $"SELECT {session.Schema}.pgraft_init() FROM pgraft.health WHERE worker = 'WAITING'");
-        Wait.For(output, options.StallLimit, () =>
+        Wait.For(Output, Options.StallLimit, () =>
         {
             using var primary = cluster.OpenPrimary();
             return (string?)primary.Value(
                 "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)");
         });
+    }
+
+    private void Restore()
+    {
+        Configuration.Remove();
+        bool hasLoaded = DropRoles();
+        if (!Options.NoRestart && (hasLoaded || !Progress.WasRunning))
+        {
+            Control.Stop();
+        }
+
+        if (!Options.NoRestart && Progress.WasRunning)
+        {
+            Control.Start();
+        }
+    }
+
+    // Returns whether the server has started with pgraft. It comes back whatever happens here.
+    private bool DropRoles()
+    {
+        // The worker makes that directory, but may be slower than init.
+        bool hasLoaded = Directory.Exists(Server.RaftDirectory);
+        try
+        {
+            using var session = Session.OpenLocal(Server, Session.Patient);
+            hasLoaded |= session.IsTrue(InitPlan.IsLoaded);
+            ClusterRoles.Drop(session);
+        }
+        catch (CommandException e)
+        {
+            if (hasLoaded)
+            {
+                Output.Step("Warning", $"pgraft's roles may be left: {e.Message}");
+            }
+        }
+
+        return hasLoaded;
     }
 }

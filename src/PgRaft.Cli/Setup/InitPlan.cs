@@ -82,47 +82,47 @@ internal sealed class InitPlan(
         }
 
         var launch = Launch.Of(server);
-        var journal = new Journal
+        bool isRunning = server.Postmaster is not null;
+        var membership = new Membership
         {
-            Verb = "init",
             Cluster = options.Name ?? "pgraft-cluster",
             SystemId = installation.SystemId(server.Data) ?? "",
             Major = server.Major!.Value,
             Member = PlanMember(launch),
             Launch = launch,
-            WasRunning = server.Postmaster is not null,
             Rules = ClusterRoles.RulesFor(options.Networks),
         };
         var control = new ServerControl(server, installation, launch);
-        if (!options.NoRestart || !journal.WasRunning)
+        if (!options.NoRestart || !isRunning)
         {
             control.RequireRights();
         }
 
         output.Confirm(
-            "The server is down. Start it as a primary?",
-            options.IsConfirmed || journal.WasRunning);
+            "The server is down. Start it as a primary?", options.IsConfirmed || isRunning);
         control.Start();
         try
         {
-            Check(journal, control);
+            Check(membership, control, isRunning);
         }
-        catch (CommandException) when (!journal.WasRunning)
+        catch (CommandException) when (!isRunning)
         {
             control.Stop();
             throw;
         }
 
         SetupLock.Clear(server);
-        journal.Enter(Stage.Preparing, server);
+        var journal =
+            new Journal(server, membership, new() { Verb = Init.Verb, WasRunning = isRunning });
+        journal.Save();
         return journal;
     }
 
     /// <summary>Those of PostgreSQL only where its present value would not do.</summary>
-    public OrderedDictionary<string, string> Settings(Journal journal)
+    public OrderedDictionary<string, string> Settings(Membership membership)
     {
-        var configuration = new Configuration(server, installation, journal.Launch);
-        var settings = journal.Member.Settings(server, journal.Cluster, configuration.HasTls);
+        var configuration = new Configuration(server, installation, membership.Launch);
+        var settings = membership.Member.Settings(server, membership.Cluster, configuration.HasTls);
 
         // A limit could take the WAL of a slot that exists. Without one, there is a finding.
         string slotLimit = Files.List($"{server.Data}/pg_replslot") is []
@@ -130,7 +130,7 @@ internal sealed class InitPlan(
             : "-1";
         (string Name, Func<string, string> Change)[] needs =
         [
-            ("shared_preload_libraries", WithPgraft), ("listen_addresses", journal.Member.AddTo),
+            ("shared_preload_libraries", WithPgraft), ("listen_addresses", membership.Member.AddTo),
             ("wal_level", level => level == "minimal" ? "replica" : level),
             ("wal_log_hints", _ => "on"), ("hot_standby", _ => "on"),
             ("restart_after_crash", _ => "on"), ("max_wal_senders", n => AtLeast(n, Senders)),
@@ -183,7 +183,7 @@ internal sealed class InitPlan(
         return member with { NodeId = 1 };
     }
 
-    private void Check(Journal journal, ServerControl control)
+    private void Check(Membership membership, ServerControl control, bool isRunning)
     {
         using var session = Open();
         if (Obstacles.FirstOrDefault(o => session.IsTrue(o.Condition)) is (_, { } why, var hint))
@@ -198,7 +198,7 @@ internal sealed class InitPlan(
                 "Restart the server first, to see that it starts with that, or use --no-restart.");
         }
 
-        var settings = Settings(journal);
+        var settings = Settings(membership);
         var overridden = session.Rows(
             """
             SELECT name, 'the command line' AS place FROM pg_settings WHERE source = 'command line'
@@ -215,10 +215,10 @@ internal sealed class InitPlan(
                     + ConfigText.Line($"{row["name"]}", settings[$"{row["name"]}"]).TrimEnd())));
         }
 
-        var member = journal.Member;
+        var member = membership.Member;
         output.Step(
             "Server",
-            $"PostgreSQL {journal.Major} in {server.Data}, at {member.Server}; Raft "
+            $"PostgreSQL {membership.Major} in {server.Data}, at {member.Server}; Raft "
                 + $"port {member.RaftPort}");
         Exposure.Announce(
             session, settings.ContainsKey("listen_addresses") ? $"{member.Server}" : null,
@@ -226,6 +226,6 @@ internal sealed class InitPlan(
         control.TellOfReboot(output);
         output.Confirm(
             "This restarts the server. Go on?",
-            options.IsConfirmed || options.NoRestart || !journal.WasRunning);
+            options.IsConfirmed || options.NoRestart || !isRunning);
     }
 }

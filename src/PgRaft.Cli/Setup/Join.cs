@@ -1,115 +1,120 @@
-// pgraft join: copies the database to this host and makes it a member. The vote comes last, so a
-// join that is abandoned never changes the majority.
-// Threading: one thread. Failure: CommandException; see Journal.
+// pgraft join: copies the database to this host and makes it a member.
+//
+// To undo it, the copy is deleted only while it is known to be one: the cluster's database, never
+// promoted, of a server without a vote.
+// Threading: one thread. Failure: CommandException; see Runner.
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Setup;
 
-internal sealed class Join(SetupOptions options, LocalServer server, Output output)
+internal sealed class Join(Journal journal, SetupOptions options, Output output)
+    : NewMember(journal, options, output)
 {
-    private readonly JoinPlan _plan = new(options, server, output);
+    public const string Verb = "join";
 
+    public override IReadOnlyList<Step> Steps =>
+    [
+        new(Progress.Preparing, Prepare, Restore),
+        new(DataCopy.Copying, () => Data.Copy(Cluster, Options.CloneCommand), () => Data.Discard()),
+        new(DataCopy.Placing, () => Data.Place(), TakeCopyBack),
+        new(Starting, Start, Step.Nothing) { Check = RequireCopy },
+        AddingStep,
+    ];
+
+    private DataCopy Data => new(Journal, Installation, Output);
+
+    /// <param name="options">What the user has chosen.</param>
+    /// <param name="server">It may have no data directory yet.</param>
+    /// <param name="output">Told of the progress and the result.</param>
     /// <param name="contact">Any member.</param>
     /// <param name="token">Is not needed to continue.</param>
-    public ExitCode Run(Endpoint contact, Func<JoinToken> token)
+    public static ExitCode Run(
+        SetupOptions options, LocalServer server, Output output, Endpoint contact,
+        Func<JoinToken> token)
     {
         using var exclusive = new SetupLock(server);
         var journal = Journal.Read(server);
-        if (journal is null || (journal.Stage == Stage.Done && !IsMember(journal, contact)))
+        if (journal is null || (journal.Progress.IsDone && !IsMember(journal, contact, output)))
         {
-            journal = _plan.Begin(contact, Enrollment.Fetch(contact, token()), journal);
+            journal = new JoinPlan(options, server, output)
+                .Begin(contact, Enrollment.Fetch(contact, token()), journal?.Membership);
         }
 
-        journal.RequireSame("join", options);
-        var installation = Installation.Find(server, journal.Major);
-        var copy = new DataCopy(server, installation, output);
-        if (journal.Stage != Stage.Done)
-        {
-            journal.Contact = contact;
-            journal.Complete(server, () =>
-            {
-                // The options of the old server would override the member's settings.
-                var launch = journal.Launch with { Options = [] };
-                RunStages(journal, installation, copy, launch);
-                journal.Launch = launch;
-            });
-        }
-        else if (server.Postmaster is null)
+        journal.RequireSame(Verb, options, options.IsReplica);
+        if (journal.Progress.IsDone && server.Postmaster is null)
         {
             throw new CommandException(
-                ExitCode.Unavailable, $"this server is node {journal.Member.NodeId}, and is down",
+                ExitCode.Unavailable,
+                $"this server is node {journal.Membership.Member.NodeId}, and is down",
                 "Start it. If its data is lost, run \"pgraft reinit\".");
         }
 
-        File.Delete($"{server.Home}/{Enrollment.FileName}");
-        int id = journal.Member.NodeId;
-        var result = new Admission(Through(contact), options.StallLimit, output).AwaitFollowing(id);
-        result["old_data"] = copy.DisposeOfOld(journal);
+        journal.Progress.Contact = contact;
+        var join = new Join(journal, options, output);
+        new Runner(join).Complete();
+        Files.Delete($"{server.Home}/{Enrollment.FileName}");
+        int id = journal.Membership.Member.NodeId;
+        var result = new Admission(join.Cluster, options.StallLimit, output).AwaitFollowing(id);
+        result["old_data"] = join.Data.DisposeOfOld();
         output.Result(result, $"Node {id} has joined. {Admission.Outlook(result)}");
         return ExitCode.Done;
     }
 
-    private ClusterAccess Through(Endpoint contact) => new(server, output) { Contacts = [contact] };
+    protected override void Configure(Configuration configuration) =>
+        new JoinPlan(Options, Server, Output)
+            .Configure(Membership, Enrollment.Read(Server), configuration);
 
     // Another cluster does not take this server's password.
-    private bool IsMember(Journal journal, Endpoint contact)
+    private static bool IsMember(Journal journal, Endpoint contact, Output output)
     {
-        using var session = Through(contact).Ask().FirstOrDefault()?.Session;
+        using var session = new ClusterAccess(journal.Server, output) { Contacts = [contact] }
+            .Ask().FirstOrDefault()?.Session;
         return session is not null && Admission.HasJoined(session, journal);
     }
 
-    private void RunStages(Journal journal, Installation installation, DataCopy copy, Launch launch)
+    private void Prepare()
     {
-        var enrollment = Enrollment.Read(server);
-        new Secrets(server).Take(enrollment, journal.Member);
-        var cluster = Through(journal.Contact!);
-        copy.Run(journal, cluster, options.CloneCommand);
-        var control = new ServerControl(server, installation, launch);
-        if (journal.Stage == Stage.Adding)
-        {
-            // Without it there may be no majority to ask.
-            control.Start();
-        }
+        new Secrets(Server).Take(Enrollment.Read(Server), Membership.Member);
+        Data.SetAside();
+    }
 
-        using var primary = Wait.Get(output, options.StallLimit, cluster.OpenPrimary);
-        if (Admission.HasJoined(primary, journal))
+    private void Restore()
+    {
+        if (Progress.Old is { WasMember: true } old && Files.Exists(old.Aside))
         {
+            Output.Step("Old data", $"stays in {old.Aside}: it was a member's, and must not start");
             return;
         }
 
-        int id = Admission.ReserveNodeId(primary, journal.Member.NodeId);
-        var member = journal.Member with { NodeId = id };
-        if (journal.Stage != Stage.Adding || member != journal.Member)
-        {
-            journal.Member = member;
-            journal.Enter(Stage.Starting, server);
-            control.Stop();
-            _plan.Configure(journal, enrollment, new Configuration(server, installation, launch));
-            Follow(primary.Server);
-            control.Start();
-        }
-
-        string kind = member.IsReplica ? "a read replica" : $"Raft port {member.RaftPort}";
-        output.Step("Server", $"node {id} at {member.Server}; {kind}");
-        var admission = new Admission(cluster, options.StallLimit, output);
-        if (journal.Stage != Stage.Adding)
-        {
-            admission.AwaitCatchUp(member, primary);
-            journal.Enter(Stage.Adding, server);
-        }
-
-        admission.Add(member, primary);
+        Data.PutOldBack();
     }
 
-    // Until it is a member, and its worker names the primary.
-    private void Follow(Endpoint primary)
+    private void RequireCopy()
     {
-        string lines = ConfigText.Line("primary_slot_name", "") + ConfigText.Line(
-            "primary_conninfo", ReplicationLogin.ConnInfo(server.PasswordFile, primary));
-        Files.Edit(server.AutoConf, text => ConfigText.Append(
-            ConfigText.Filter(text, n => n is not ("primary_conninfo" or "primary_slot_name")),
-            Files.AsBytes(lines)));
+        if (Installation.SystemId(Server.Data) != Membership.SystemId
+            || !Files.Exists($"{Server.Data}/standby.signal"))
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"\"{Server.Data}\" is no longer the copy that pgraft has made",
+                "It is left as it is. Stop the server, move that data away, and undo the join.");
+        }
+    }
+
+    private void TakeCopyBack()
+    {
+        if (Server.Major is not null)
+        {
+            RequireCopy();
+            Control.Stop();
+            if (Server.Config != Server.Data)
+            {
+                Configuration.Remove();
+            }
+        }
+
+        Data.TakeBack();
+        Configuration.RemoveSettings();
     }
 }

@@ -17,8 +17,8 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
 
     /// <param name="contact">A member.</param>
     /// <param name="enrollment">From it.</param>
-    /// <param name="earlier">Of a membership that this server had before.</param>
-    public Journal Begin(Endpoint contact, Enrollment enrollment, Journal? earlier)
+    /// <param name="earlier">The membership that this server had before.</param>
+    public Journal Begin(Endpoint contact, Enrollment enrollment, Membership? earlier)
     {
         SetupLock.RequireFit(server);
         var installation = Installation.Find(server, enrollment.Major);
@@ -28,37 +28,36 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             Login = ReplicationLogin.Parse(enrollment.Passfile),
         };
         using var primary = cluster.OpenPrimary();
-        var copy = new DataCopy(server, installation, output);
-        var journal = new Journal
+        var old = DataCopy.FindOld(server, installation);
+        RequireReplaceable(old, earlier, enrollment.Major, installation);
+        var membership = new Membership
         {
-            Verb = "join",
             Cluster = enrollment.Cluster,
             SystemId = enrollment.SystemId,
             Major = enrollment.Major,
-            Old = RequireReplaceable(copy.FindOld(), earlier, enrollment.Major, installation),
             Member = PlanMember(contact, enrollment, installation) with
             {
                 ReplicaOf = options.IsReplica ? (string?)primary.Value(MemberList) : null,
                 DelayMs = options.DelayMs,
             },
             Launch = Launch.Of(server),
-            WasRunning = server.Postmaster is not null,
             Rules = enrollment.ReadRules(),
         };
-        RequireNewPlace(primary, journal.Member);
+        RequireNewPlace(primary, membership.Member);
         if (earlier?.SystemId == enrollment.SystemId)
         {
             RequireNewPlace(primary, earlier.Member);
         }
 
-        copy.RequireRoom(primary);
-        var control = new ServerControl(server, installation, journal.Launch);
+        DataCopy.RequireRoom(server, primary);
+        var control = new ServerControl(server, installation, membership.Launch);
         control.RequireRights();
-        output.Step("Cluster", $"{journal.Cluster}, which has issued the token; at {contact}");
+        output.Step(
+            "Cluster", $"{membership.Cluster}, which has issued the token; at {contact}");
         control.TellOfReboot(output);
         output.Confirm(
             $"This sets the database in {server.Data} aside. Go on?",
-            options.IsConfirmed || journal.Old is null or { IsUnused: true });
+            options.IsConfirmed || old is null or { IsUnused: true });
         if (earlier is not null)
         {
             output.Step(
@@ -67,13 +66,20 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
 
         SetupLock.Clear(server);
         enrollment.Write(server);
-        journal.Enter(Stage.Preparing, server);
+        var journal = new Journal(server, membership, new()
+        {
+            Verb = Join.Verb,
+            WasRunning = server.Postmaster is not null,
+            Contact = contact,
+            Old = old,
+        });
+        journal.Save();
         return journal;
     }
 
     /// <summary>Makes the copy this member, and otherwise like the member that it has joined: the
     /// applications have to work here after a failover, and the archive too.</summary>
-    public void Configure(Journal journal, Enrollment enrollment, Configuration configuration)
+    public void Configure(Membership membership, Enrollment enrollment, Configuration configuration)
     {
         configuration.RemoveSettings();
         if (Libc.RealPath(configuration.Current("data_directory")) != server.Data)
@@ -83,8 +89,8 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
                 $"Correct that in \"{server.Config}\".");
         }
 
-        var member = journal.Member;
-        var settings = member.Settings(server, journal.Cluster, configuration.HasTls);
+        var member = membership.Member;
+        var settings = member.Settings(server, membership.Cluster, configuration.HasTls);
         string listen = enrollment.Settings["listen_addresses"];
         settings["listen_addresses"] =
             member.AddTo(listen is "*" or "0.0.0.0" ? listen : "localhost");
@@ -102,8 +108,8 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             }
         }
 
-        configuration.Install(Configuration.TextOf(settings), journal.Rules, output);
-        foreach (string rule in configuration.RulesBeyond(journal.Rules))
+        configuration.Install(Configuration.TextOf(settings), membership.Rules, output);
+        foreach (string rule in configuration.RulesBeyond(membership.Rules))
         {
             output.Step("Warning", $"this server's pg_hba.conf also has: {rule}");
         }
@@ -120,8 +126,8 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         }
     }
 
-    private OldData? RequireReplaceable(
-        OldData? old, Journal? earlier, int major, Installation installation)
+    private void RequireReplaceable(
+        OldData? old, Membership? earlier, int major, Installation installation)
     {
         (string Problem, string Hint)? obstacle =
             server.DebianName is { } name && name.Split('/')[0] != $"{major}"
@@ -141,13 +147,6 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
                     ? new UnusedCluster(installation).WhyUsed(server)
                     : null);
         }
-
-        if (new FileInfo($"{server.Data}/pg_wal").LinkTarget is { } wal)
-        {
-            output.Step("Warning", $"the copy has its WAL in the data directory, not in {wal}");
-        }
-
-        return old;
     }
 
     private Member PlanMember(Endpoint contact, Enrollment enrollment, Installation installation)

@@ -1,6 +1,6 @@
 // pgraft reinit: gives a standby a new copy of the database. It stays the same member, with its
 // votes and its configuration; the cluster does not count on it until it has caught up.
-// Threading: one thread. Failure: CommandException; see Journal.
+// Threading: one thread. Failure: CommandException; see Runner.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
@@ -8,142 +8,104 @@ using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Setup;
 
-internal sealed class Reinit(SetupOptions options, LocalServer server, Output output)
+internal sealed class Reinit(Journal journal, SetupOptions options, Output output)
+    : Operation(journal, options, output)
 {
-    // Beginnings of the names, in a data directory, that are no user's.
-    private static readonly string[] DataEntries =
+    public const string Verb = "reinit";
+
+    private const string Starting = "Starting";
+
+    private JsonObject _database = [];
+
+    public override IReadOnlyList<Step> Steps =>
     [
-        "PG_VERSION", "base", "global", "pg_", "postmaster.", "backup_", "tablespace_map", "log",
-        "current_logfiles", "standby.signal", "recovery.signal", "promote", "pgraft",
+        new(Progress.Preparing, () => Data.SetAside(), () => Data.PutOldBack()),
+        new(DataCopy.Copying, () => Data.Copy(Cluster, Options.CloneCommand), () => Data.Discard()),
+        new(DataCopy.Placing, () => Data.Place()),
+        new(Starting, Start),
     ];
 
-    private readonly ClusterAccess _cluster = new(server, output);
+    private ClusterAccess Cluster => new(Server, Output);
 
-    public ExitCode Run()
+    private DataCopy Data => new(Journal, Installation, Output) { KeepsOwnFiles = true };
+
+    public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
         using var exclusive = new SetupLock(server);
         var journal = Journal.Read(server) ?? throw new CommandException(
             ExitCode.Refused, "this server was not set up by \"pgraft init\" or \"pgraft join\"",
             "See \"One member is lost\" in backup-and-recovery.md.");
-        journal.RequireSame("reinit", options);
-        var installation = Installation.Find(server, journal.Major);
-        var copy = new DataCopy(server, installation, output);
-        if (journal.Stage == Stage.Done
-            || (journal.Stage == Stage.Starting && server.Major is null)
-            || (journal.Stage == Stage.Preparing && !Directory.Exists(journal.Old?.Aside)))
+        journal.RequireSame(Verb, options);
+        var progress = journal.Progress;
+        if (progress.IsDone || (progress.Stage == Starting && server.Major is null)
+            || (progress.Stage == Progress.Preparing && !Directory.Exists(progress.Old?.Aside)))
         {
-            Begin(journal, copy);
+            journal = Begin(journal, options, output);
         }
         else
         {
             output.Step("Reinit", "continues where an earlier one has ended");
         }
 
-        int id = journal.Member.NodeId;
-        JsonObject result = [];
-        journal.Complete(server, () =>
-        {
-            copy.Run(
-                journal, _cluster, options.CloneCommand,
-                directory => KeepOwnFiles(journal.Old, directory));
-            Start(journal, installation);
-            result = new Admission(_cluster, options.StallLimit, output).AwaitFollowing(id);
-        });
-        result["old_data"] = copy.DisposeOfOld(journal);
-        output.Result(result, $"Node {id} follows with a new copy. {Admission.Outlook(result)}");
+        var reinit = new Reinit(journal, options, output);
+        new Runner(reinit).Complete();
+        var result = reinit._database;
+        result["old_data"] = reinit.Data.DisposeOfOld();
+        output.Result(
+            result,
+            $"Node {journal.Membership.Member.NodeId} follows with a new copy. "
+                + Admission.Outlook(result));
         return ExitCode.Done;
     }
 
-    private void Begin(Journal journal, DataCopy copy)
+    public override void Forget() => Journal.Enter(Progress.Done);
+
+    private static Journal Begin(Journal earlier, SetupOptions options, Output output)
     {
+        var (server, membership, _) = earlier;
+        var installation = Installation.Find(server, membership.Major);
+        bool isRunning = server.Postmaster is not null;
+        membership.Launch = isRunning ? Launch.Of(server) : membership.Launch;
+        new ServerControl(server, installation, membership.Launch).RequireRights();
+
         // First: roles may change while the question is open.
         output.Confirm(
-            $"This stops the server, and sets {server.Data} aside. Go on?", options.IsConfirmed);
-        using var primary = _cluster.OpenPrimary();
-        if (FindObstacle(primary, journal) is var (problem, hint))
+            $"This stops the server, and sets the data in {server.Data} aside. Go on?",
+            options.IsConfirmed);
+        using var primary = new ClusterAccess(server, output).OpenPrimary();
+        Sparing.Require(primary, membership.Member.NodeId);
+        DataCopy.RequireRoom(server, primary);
+        var journal = earlier with
         {
-            throw new CommandException(ExitCode.Refused, problem, hint);
-        }
-
-        copy.RequireRoom(primary);
-        journal.Old = copy.FindOld();
-        (journal.Verb, journal.Copy) = ("reinit", null);
-        journal.WasRunning = server.Postmaster is not null;
-        journal.Launch = journal.WasRunning ? Launch.Of(server) : journal.Launch;
-        journal.Enter(Stage.Preparing, server);
+            Progress = new()
+            {
+                Verb = Verb,
+                WasRunning = isRunning,
+                Old = DataCopy.FindOld(server, installation),
+            },
+        };
+        journal.Save();
+        return journal;
     }
 
-    private (string Problem, string Hint)? FindObstacle(Session primary, Journal journal)
+    private void Start()
     {
-        int id = journal.Member.NodeId;
-        var others = primary.Row(
-            """
-            SELECT count(*) FILTER (WHERE node_id = $1::integer) = 0 AS is_removed,
-                bool_or(node_id = $1::integer AND role = 'primary') AS is_primary,
-                count(*) FILTER (WHERE node_id <> $1::integer AND role <> 'unknown'
-                        AND (role <> 'witness' OR note IS NULL)) * 2 > count(*)
-                    AND (count(*) FILTER (WHERE node_id <> $1::integer AND lag IS NOT NULL)
-                            >= (SELECT CASE mode WHEN 'strict' THEN standbys ELSE 0 END
-                                FROM pgraft.failover)
-                        OR bool_or(node_id = $1::integer AND lag IS NULL))
-                    OR bool_or(role = 'replica') AS is_spare
-            FROM pgraft.cluster WHERE role <> 'replica' OR node_id = $1::integer
-            """,
-            id);
-        bool hasLinks = Files.List($"{server.Data}/pg_tblspc").Append($"{server.Data}/pg_wal")
-            .Any(path => new FileInfo(path).LinkTarget is not null);
-        return (bool)others["is_removed"]!
-                ? ($"node {id} was removed", "Stop it, and run \"pgraft join --replace\".")
-            : (bool)others["is_primary"]!
-                ? ("this server is the primary", "Run \"pgraft switchover\" first.")
-            : !(bool)others["is_spare"]!
-                ? ("writes would stop without this server", "See \"pgraft status\".")
-            : hasLinks
-                ? ("WAL or tablespaces outside the data directory cannot be set aside",
-                    "See \"One member is lost\" in backup-and-recovery.md.")
-            : null;
-    }
-
-    private static void KeepOwnFiles(OldData? old, string copy)
-    {
-        string[] own = old is null ? [] : [.. Files.List(old.Aside).Where(IsOfUser)];
-        if (own.Length == 0)
+        if (!Configuration.IsInstalled)
         {
-            return;
-        }
-
-        string autoConf = $"{copy}/postgresql.auto.conf";
-        string role = ConfigText.Filter(Files.Read(autoConf), name => name == "pgraft.role");
-        Programs.Run("cp", ["--archive", "--remove-destination", .. own, copy]);
-        Files.Edit(autoConf, text => ConfigText.Append(
-            ConfigText.Filter(text, name => name is not ("pgraft.role" or "primary_conninfo")
-                && !name.StartsWith("recovery_target", StringComparison.Ordinal)),
-            role));
-        Programs.Run("sync", "--file-system", copy);
-    }
-
-    private static bool IsOfUser(string path) => Path.GetExtension(path) == ".conf"
-        || !DataEntries.Any(
-            start => Path.GetFileName(path).StartsWith(start, StringComparison.Ordinal));
-
-    private void Start(Journal journal, Installation installation)
-    {
-        var configuration = new Configuration(server, installation, journal.Launch);
-        var control = new ServerControl(server, installation, journal.Launch);
-        if (!configuration.IsInstalled)
-        {
-            control.Stop();
-            configuration.RemoveSettings();
-            configuration.Install(configuration.Saved, journal.Rules, output);
-            output.Step("Warning", "these are as they were at first: repeat your later changes");
+            Control.Stop();
+            Configuration.RemoveSettings();
+            Configuration.Install(Configuration.Saved, Membership.Rules, Output);
+            Output.Step("Warning", "these are as they were at first: repeat your later changes");
         }
 
         // A rewind or a copy that the server had begun by itself was of the old data.
-        if (server.Postmaster is null)
+        if (Server.Postmaster is null)
         {
-            File.Delete($"{server.RaftDirectory}/rejoin");
+            Files.Delete($"{Server.RaftDirectory}/rejoin");
         }
 
-        control.Start();
+        Control.Start();
+        _database = new Admission(Cluster, Options.StallLimit, Output)
+            .AwaitFollowing(Membership.Member.NodeId);
     }
 }

@@ -73,14 +73,14 @@ internal sealed class Secrets(LocalServer server)
         }
     }
 
-    public void Create(Journal journal)
+    public void Create(Member member)
     {
         Keep(Secret, () => JoinToken.NewPassword() + "\n");
         Keep(Password, () => new ReplicationLogin(JoinToken.NewPassword()).PasswordLine);
-        if (journal.Member.AuthorityFile is null)
+        if (member.AuthorityFile is null)
         {
             Keep(Authority, CreateAuthority);
-            Keep(Certificate, () => Issue(journal.Member.Address));
+            Keep(Certificate, () => Issue(member.Address));
         }
     }
 

@@ -1,0 +1,128 @@
+// Fills a directory with a new copy of the primary's data: for a server that pg_rewind cannot help,
+// and for join and reinit. WAL and tablespaces that lie elsewhere are copied beside the old ones.
+// Threading: one thread, which works in the data directory. Failure: as the source's runner, to be
+// tried again; the unfinished copy is removed.
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli.Rejoin;
+
+/// <param name="places">Of this server.</param>
+/// <param name="copy">The directory to make, in the data directory.</param>
+/// <param name="command">Takes the place of pg_basebackup; null = there is none.</param>
+/// <param name="tell">Gets a message for the user, and its detail.</param>
+internal sealed class CopyMaker(
+    Places places, string copy, CloneCommand? command, Action<string, string?> tell)
+{
+    private const string Tablespaces =
+        "SELECT oid, location FROM pg_catalog.pg_tablespace, "
+        + "pg_catalog.pg_tablespace_location(oid) location "
+        + "WHERE pg_catalog.starts_with(location, '/')";
+
+    /// <summary>For pg_basebackup.</summary>
+    public string[] Options { get; init; } = [];
+
+    /// <summary>False = the server is known to have no restore_command.</summary>
+    public bool HasArchive { get; init; } = true;
+
+    /// <summary>The result is not flushed.</summary>
+    /// <param name="source">The primary.</param>
+    /// <param name="taken">The places of the old data. Those of the copy are added.</param>
+    public void Run(Source source, List<Place> taken)
+    {
+        string[] mappings = MapTablespaces(source, taken);
+        string? wal = taken.Find(place => place.IsWal) is { } own
+            ? places.ChooseNew(own.Path, isWal: true, taken)
+            : null;
+        try
+        {
+            Fill(source, mappings, wal);
+
+            // The files have the permissions that they had on the primary.
+            places.Of(copy).ForEach(place => Disk.SetOwnModes(place.Path));
+            Disk.SetOwnModes(copy);
+        }
+        catch (Exception e) when (e is IOException or CommandException)
+        {
+            foreach (var place in taken.Where(place => place.Link == ""))
+            {
+                _ = ServerLog.Try(() => places.Empty(place));
+            }
+
+            _ = ServerLog.Try(() => Disk.Remove(copy));
+            throw;
+        }
+    }
+
+    // For one side of OLD=NEW. The slash keeps a last backslash from hiding that sign.
+    private static string Escaped(string path) => $"{path.Replace("=", @"\=")}/";
+
+    // Where this server has a tablespace already, the copy goes beside it; the others go beside
+    // where the primary's are.
+    private string[] MapTablespaces(Source source, List<Place> taken) =>
+    [
+        .. source.Query(Tablespaces).Chunk(2).Where(row => row is [_, _]).Select(row =>
+        {
+            var ours = taken.Find(place => place.Link == $"pg_tblspc/{row[0]}");
+            string next = places.ChooseNew(ours?.Path ?? row[1], isWal: false, taken);
+            return $"--tablespace-mapping={Escaped(row[1])}={Escaped(next)}";
+        }),
+    ];
+
+    private void Fill(Source source, string[] mappings, string? wal)
+    {
+        if (command is not null)
+        {
+            if (mappings is [])
+            {
+                FillByCommand(source, command, wal);
+                return;
+            }
+
+            tell(
+                "pgraft.clone_command is not used, because the database has tablespaces",
+                "The command would restore them over the present ones.");
+        }
+
+        string[] walOptions = wal is null ? [] : [$"--waldir={wal}"];
+        BaseBackup.Take(source, copy, [.. Options, .. mappings, .. walOptions]);
+    }
+
+    private void FillByCommand(Source source, CloneCommand restore, string? wal)
+    {
+        if (restore.Problem is { } problem)
+        {
+            throw new IOException(problem);
+        }
+
+        tell("running pgraft.clone_command", null);
+        if (!BaseBackup.Restore(source, Path.Combine(places.Data, copy), restore) && !HasArchive)
+        {
+            throw new IOException(
+                "the clone command's backup needs WAL from an archive; set restore_command");
+        }
+
+        if (places.Of(copy) is not [] || Files.TryRead($"{copy}/tablespace_map") is [_, ..])
+        {
+            throw new IOException(
+                "the clone command's backup has tablespaces that the primary has not; "
+                + "take a new backup");
+        }
+
+        string restored = $"{copy}/{Wal.Directory}";
+        Disk.MakeDirectory(restored);
+        if (wal is not null)
+        {
+            // It may be on another disk.
+            Disk.MakeDirectory(wal);
+            Disk.MakeDirectory($"{wal}/archive_status");
+            foreach (string name in Files.Names(restored).Where(n => Wal.TimelineOf(n) is not null))
+            {
+                TaskRunner.ThrowIfStopped();
+                Disk.Create($"{wal}/{name}", Files.ReadBytes($"{restored}/{name}"));
+            }
+
+            Disk.Remove(restored);
+            Disk.SetLink(restored, wal);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+// An operation changes this host in steps, which Runner carries out or takes back. To add one,
+// derive from Operation, and name it in Operation.Of.
+//
+// The program can be killed at any moment. So a step's Run and Undo must each work from any state
+// that an interrupted Run or Undo of that same step can leave.
+// Threading: one thread. Failure: CommandException.
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Setup;
+
+/// <param name="Name">The journal has it as the stage, so a released name never changes.</param>
+/// <param name="Run">Makes the change.</param>
+/// <param name="Undo">Takes it back; null = once it has begun, the operation must finish.</param>
+internal sealed record Step(string Name, Action Run, Action? Undo = null)
+{
+    /// <summary>Throws if the step must not run now. It comes before the step counts as begun, and
+    /// again each time that the step is continued.</summary>
+    public Action? Check { get; init; }
+
+    /// <summary>The server may be down after a failure, so the operation is undone at once.
+    /// </summary>
+    public bool UndoesOnFailure { get; init; }
+
+    /// <summary>The Undo of a step that leaves nothing, or only what an earlier step removes.
+    /// </summary>
+    public static void Nothing()
+    {
+    }
+}
+
+internal abstract class Operation(Journal journal, SetupOptions options, Output output)
+{
+    public Journal Journal => journal;
+
+    public Output Output => output;
+
+    /// <summary>The first is <see cref="Progress.Preparing"/>.</summary>
+    public abstract IReadOnlyList<Step> Steps { get; }
+
+    protected SetupOptions Options => options;
+
+    protected LocalServer Server => journal.Server;
+
+    protected Membership Membership => journal.Membership;
+
+    protected Progress Progress => journal.Progress;
+
+    protected Installation Installation => field ??= Installation.Find(Server, Membership.Major);
+
+    /// <summary>For the server as it was started before the operation.</summary>
+    protected ServerControl Control => new(Server, Installation, Membership.Launch);
+
+    protected Configuration Configuration => new(Server, Installation, Membership.Launch);
+
+    /// <summary>The operation whose progress a journal has.</summary>
+    public static Operation Of(Journal journal, SetupOptions options, Output output) =>
+        journal.Progress.Verb switch
+        {
+            Init.Verb => new Init(journal, options, output),
+            Join.Verb => new Join(journal, options, output),
+            Reinit.Verb => new Reinit(journal, options, output),
+            var verb => throw new CommandException(
+                ExitCode.Refused, $"this release does not know \"pgraft {verb}\"",
+                "Use the release that has begun it."),
+        };
+
+    /// <summary>After all steps are undone: the server is no member, as before.</summary>
+    public virtual void Forget() => SetupLock.Clear(Server);
+
+    /// <summary>Lets go of what the steps have shared, such as a session.</summary>
+    public virtual void Close()
+    {
+    }
+}

@@ -1,0 +1,45 @@
+// The operation that runs on this server, or has run last: how far it has come, and what it has to
+// remember in order to continue or to be undone.
+// Threading: one thread. Failure: none.
+using System.Text.Json.Serialization;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Setup;
+
+/// <summary>What the data directory had before.</summary>
+/// <param name="Aside">Where it is moved.</param>
+/// <param name="SystemId">Null = it could not be read.</param>
+/// <param name="IsUnused">It is as initdb has left it, and is deleted in the end.</param>
+/// <param name="WasMember">Without pgraft's settings it might start as a second primary.</param>
+internal sealed record OldData(string Aside, string? SystemId, bool IsUnused, bool WasMember);
+
+internal sealed record Progress
+{
+    /// <summary>The stage before any step is complete. Every operation begins with it.</summary>
+    public const string Preparing = "Preparing";
+
+    /// <summary>The stage after the last step.</summary>
+    public const string Done = "Done";
+
+    public required string Verb { get; init; }
+
+    /// <summary>The name of the step that was begun last. Those before it are complete.</summary>
+    public string Stage { get; set; } = Preparing;
+
+    public bool WasRunning { get; init; }
+
+    /// <summary>The member that was last asked.</summary>
+    public Endpoint? Contact { get; set; }
+
+    public OldData? Old { get; init; }
+
+    /// <summary>The name of the directory, in the data directory, that the copy goes to.</summary>
+    public string? Copy { get; set; }
+
+    /// <summary>Names the copy's directories beside WAL and tablespaces that lie elsewhere.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public int? CopyNumber { get; set; }
+
+    public bool IsDone => Stage == Done;
+}

@@ -1,0 +1,100 @@
+// Carries the steps of an operation out, or takes them back, and keeps the progress.
+//
+// A step's name is in the journal before its work begins, and stays there until the step is
+// complete or completely undone. So the steps before it are complete, those after it have not
+// begun, and either direction can continue after any interruption.
+// Threading: one thread, under SetupLock. Failure: CommandException that says how to go on.
+namespace PgRaft.Cli.Setup;
+
+internal sealed class Runner(Operation operation)
+{
+    private readonly Journal _journal = operation.Journal;
+    private readonly IReadOnlyList<Step> _steps = operation.Steps;
+
+    public bool CanUndo =>
+        !_journal.Progress.IsDone && _steps.Take(Current + 1).All(step => step.Undo is not null);
+
+    private int Current => _journal.Progress.IsDone
+        ? _steps.Count
+        : _steps.Select(step => step.Name).ToList().IndexOf(_journal.Progress.Stage)
+            is >= 0 and var index
+            ? index
+            : throw new CommandException(
+                ExitCode.Refused,
+                $"this release does not know the step \"{_journal.Progress.Stage}\" of "
+                    + $"\"pgraft {_journal.Progress.Verb}\"",
+                "Use the release that has begun it.");
+
+    /// <summary>Runs the remaining steps; there are none if the operation is done.</summary>
+    public void Complete()
+    {
+        try
+        {
+            foreach (var step in _steps.Skip(Current))
+            {
+                Run(step);
+            }
+        }
+        finally
+        {
+            operation.Close();
+        }
+
+        // Release 1.2 has left the server's environment in a journal that was done.
+        if (!_journal.Progress.IsDone || _journal.Membership.Launch.Environment is not [])
+        {
+            _journal.Enter(Progress.Done);
+        }
+    }
+
+    /// <summary>Needs <see cref="CanUndo"/>.</summary>
+    public void Undo()
+    {
+        try
+        {
+            for (int index = Current; index > 0; index--)
+            {
+                _steps[index].Undo!();
+                _journal.Enter(_steps[index - 1].Name);
+            }
+
+            _steps[0].Undo!();
+            operation.Forget();
+        }
+        finally
+        {
+            operation.Close();
+        }
+    }
+
+    private void Run(Step step)
+    {
+        bool hasBegun = false;
+        try
+        {
+            step.Check?.Invoke();
+            if (_journal.Progress.Stage != step.Name)
+            {
+                _journal.Enter(step.Name);
+            }
+
+            hasBegun = true;
+            step.Run();
+        }
+        catch (Exception e)
+        {
+            var failure = CommandException.From(e);
+            if (hasBegun && step.UndoesOnFailure)
+            {
+                operation.Output.Step("Failed", failure.Message);
+                Undo();
+                throw failure.With(ExitCode.Failed, "The server has its old configuration again.");
+            }
+
+            throw failure.With(
+                ExitCode.Unfinished,
+                "Run the same command again to continue"
+                    + (CanUndo ? ", or \"pgraft undo\" to take it back." : "."));
+        }
+    }
+}
