@@ -66,6 +66,17 @@ internal sealed class Verbs(Output output)
             "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B",
             "join 10.0.1.11 --token TOKEN --witness", "join 10.0.1.11 --token TOKEN --replica"),
         Verb(
+            "adopt", "Take over a running server, the primary first. Restarts it once.",
+            [
+                AdoptedContact, TokenText, TokenFile, Name, .. OfMember, Allow, AllowTrust,
+                AuthorityFile,
+            ],
+            g => Adopt.Run(
+                SetupOptions.Of(g), Server(g), output,
+                g.GetValue(AdoptedContact) is { } contact ? Endpoint.Parse(contact) : null,
+                () => JoinToken.Read(g.GetValue(TokenText), g.GetValue(TokenFile))),
+            "adopt", "adopt 10.0.1.11 --token TOKEN"),
+        Verb(
             "witness", "Run the witness that \"join --witness\" has set up, until it is stopped.",
             [], g => new WitnessService(WitnessUnit.Find(g.GetValue(DataDirectory))).Run(),
             "witness -D /var/lib/pgraft-witness"),
@@ -75,7 +86,7 @@ internal sealed class Verbs(Output output)
             g => Reinit.Run(SetupOptions.Of(g), Server(g), output),
             "reinit", "reinit --clone-command 'pgbackrest --stanza=db --pg1-path=%p restore'"),
         Verb(
-            "undo", "Take back an init, a join or a reinit that has not finished.", [],
+            "undo", "Take back an init, join, adopt or reinit that has not finished.", [],
             g => Undo.Run(SetupOptions.Of(g), Server(g), output), "undo"),
     ];
 

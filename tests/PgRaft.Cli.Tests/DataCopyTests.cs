@@ -1,4 +1,4 @@
-// join and reinit with data that does not lie in one directory, and with what release 1.2 has begun.
+// join and reinit with data in several places, and with what release 1.2 has begun.
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]

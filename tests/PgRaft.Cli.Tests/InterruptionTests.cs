@@ -25,6 +25,26 @@ public sealed class InterruptionTests : ProgramTest
     }
 
     [Fact]
+    [Trait("Category", "long")]
+    public async Task Init_join_and_reinit_continue_after_each_flush()
+    {
+        var (first, second) = (await NewSiteAsync(), await NewSiteAsync());
+        await first.CreateDatabaseAsync();
+        await second.CreateDatabaseAsync(mark: 2);
+
+        Assert.InRange(await first.CutAtEachFlushAsync(first.Init), 25, 70);
+        var invitation = await first.JsonAsync("token");
+        await second.CutAtEachFlushAsync([.. second.Join(invitation), "--replace"]);
+        await JoinAsync(invitation);
+        await first.AwaitHealthyAsync();
+        await second.SqlAsync("ALTER SYSTEM SET work_mem = '7MB'");
+        Assert.InRange(await second.CutAtEachFlushAsync("reinit"), 45, 130);
+
+        await first.AwaitHealthyAsync();
+        Assert.Equal("7MB|1", await second.SqlAsync("SELECT current_setting('work_mem'), i FROM t"));
+    }
+
+    [Fact]
     public async Task A_join_that_is_undone_leaves_the_old_database_and_the_cluster_as_before()
     {
         var (first, invitation) = await NewClusterAsync();

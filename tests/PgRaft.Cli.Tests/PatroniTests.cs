@@ -1,5 +1,6 @@
 // The commands of docs/from-patroni.md, on three hosts that Debian's Patroni manages.
 using System.Text.RegularExpressions;
+using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Cli.Tests;
 
@@ -13,27 +14,45 @@ public sealed partial class PatroniTests : ProgramTest
     private string _tools = "";
 
     [Fact]
-    public async Task The_servers_are_taken_over_without_a_copy_and_then_fail_over()
+    [Trait("Category", "timed")]
+    public async Task The_servers_are_taken_over_under_load_without_a_copy_and_then_fail_over()
     {
         await StartPatroniAsync();
         var first = _sites[0];
         await first.SqlAsync("CREATE TABLE t AS SELECT 1 AS i");
-        string page = File.ReadAllText($"{TestRun.Top}/docs/from-patroni.md")
-            .Replace("10.0.1.12", _sites[1].Address).Replace("10.0.1.13", _sites[2].Address);
+        await first.ExpectAsync(3, "pgraft adopt", "init");
+        await first.ExpectAsync(3, "Patroni still manages", "adopt");
+        await using var writer = await Writer.StartAsync([first]);
+        string page = File.ReadAllText($"{TestRun.Top}/docs/from-patroni.md");
 
+        string printed = "";
         foreach (var block in Block().Matches(page).Select(found => found.Groups))
         {
-            await (block[1].Value == "healthy" ? first.AwaitHealthyAsync() : Task.CompletedTask);
-            await Task.WhenAll((block[1].Value == "primary" ? [first] : _sites)
-                .Select(site => RunAsync(site, block[2].Value)));
+            string commands = block[2].Value.Replace(
+                "pgraft adopt 10.0.1.11 --token TOKEN", Invitation().Match(printed).Value);
+            foreach (var site in block[1].Value switch
+            {
+                "primary" => [first],
+                "standby" => _sites[1..],
+                _ => _sites,
+            })
+            {
+                printed = await RunAsync(site, commands);
+            }
         }
 
+        TimeLimit.Check("longest pause", await writer.StopAsync(), TimeSpan.FromSeconds(2));
+        await first.AwaitHealthyAsync();
+        Assert.Equal("0", await first.SqlAsync(
+            "SELECT count(*) FROM pg_settings WHERE source = 'command line'"));
+        Assert.All(_sites, site => Assert.False(File.Exists($"{site.Data}/patroni.dynamic.json")));
         Assert.Equal(
             "pgraft_2\npgraft_3",
             await first.SqlAsync("SELECT slot_name FROM pg_replication_slots ORDER BY 1"));
         await first.SqlAsync("INSERT INTO t VALUES (2)");
         await first.CrashAsync();
         await _sites[1].AwaitAsync(6, "takes writes; node 1: it has not reported", "status");
+        await writer.AssertNothingLostAsync(_sites[1]);
         await Command.GiveToServerUserAsync($"{first.Root}/log");
         await first.PgCtlAsync("start");
         await first.AwaitHealthyAsync();
@@ -44,11 +63,15 @@ public sealed partial class PatroniTests : ProgramTest
     [GeneratedRegex(@"```sh (\w+)\n(.*?)```", RegexOptions.Singleline)]
     private static partial Regex Block();
 
+    [GeneratedRegex(@"pgraft adopt \S+ --token \S+")]
+    private static partial Regex Invitation();
+
     // As its unit does, only Patroni's own process is told to stop.
     private Task<string> RunAsync(Site site, string commands)
     {
         int pid = _patronis[site].Pid;
-        string sudo = $"sudo() {{ kill {pid}; tail -s 0.1 -f --pid {pid} /dev/null; }}";
+        string sudo = "sudo() { if [ $1 = pgraft ]; then \"$@\"; else "
+            + $"kill {pid}; tail -s 0.1 -f --pid {pid} /dev/null; fi; }}";
         return Command.RunAsync(
             "env", [.. site.OnHost, .. AsOwner(site), "bash", "-ec", $"{sudo}\n{commands}"]);
     }
@@ -58,8 +81,7 @@ public sealed partial class PatroniTests : ProgramTest
         "setpriv", "--reuid", TestRun.ServerUser, "--regid", TestRun.ServerUser, "--init-groups",
         "env", "-i", "-C", site.Root, $"PATH={TestRun.BinDirectory}:{_tools}:/usr/bin:/bin",
         $"PYTHONPATH={_tools}/dist-packages", $"HOME={site.Root}", "PGHOST=@pgraft", "SCOPE=shop",
-        $"CONFIG={site.Root}/patroni.yml", $"PGDATA={site.Data}", $"CONF_DIR={site.Data}",
-        $"NODE={NodeOf(site)}", $"ADDRESS={site.Address}", "PASSWORD=secret", "NAMES=db1,db2,db3",
+        $"CONFIG={site.Root}/patroni.yml", $"PGDATA={site.Data}",
     ];
 
     private int NodeOf(Site site) => Array.IndexOf(_sites, site) + 1;

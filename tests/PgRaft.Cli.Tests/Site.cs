@@ -93,9 +93,15 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     }
 
     /// <summary>Kills it after each change, and runs it again; returns how often.</summary>
-    public async Task<int> CutAtEachStepAsync(params string[] arguments)
+    public async Task<int> CutAtEachStepAsync(params string[] arguments) =>
+        await RepeatAsync(arguments, await CuttingAsync(""));
+
+    /// <summary>The same, and at each flush too.</summary>
+    public async Task<int> CutAtEachFlushAsync(params string[] arguments) =>
+        await RepeatAsync(arguments, [.. await CuttingAsync(""), $"CUT_FLUSHES={Home}/setup.json"]);
+
+    private async Task<int> RepeatAsync(string[] arguments, string[] cutting)
     {
-        string[] cutting = await CuttingAsync("");
         for (int cuts = 0; ; cuts++)
         {
             if (await TryRunAsync(arguments, cutting) is { Status: not Killed } result)

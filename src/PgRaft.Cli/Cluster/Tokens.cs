@@ -9,7 +9,7 @@ internal sealed class Tokens(ClusterAccess cluster, Output output)
 {
     public static readonly TimeSpan UsualTime = TimeSpan.FromHours(1);
 
-    public ExitCode Print(TimeSpan validFor)
+    public ExitCode Print(TimeSpan validFor, string verb = "join")
     {
         using var primary = cluster.OpenPrimary();
         primary.AllowWrites();
@@ -19,8 +19,9 @@ internal sealed class Tokens(ClusterAccess cluster, Output output)
             ReplicationLogin.VerifierOf(token.Password), Duration.ToSql(validFor));
         var server = primary.Server;
         string host = server.Port == Endpoint.UsualPort ? server.Host : $"{server}";
-        string command = $"pgraft join {(host[0] == '[' ? $"'{host}'" : host)} --token {token}";
-        output.Step("Token", $"valid until {TextTable.Time(expires)}. On each new host, run:");
+        string command =
+            $"pgraft {verb} {(host[0] == '[' ? $"'{host}'" : host)} --token {token}";
+        output.Step("Token", $"valid until {TextTable.Time(expires)}. On each other host, run:");
         var result = new JsonObject
         {
             ["host"] = host,

@@ -116,6 +116,12 @@ internal static class Options
         Description = "Any member, with PostgreSQL's port unless that is 5432.",
     };
 
+    public static readonly Argument<string> AdoptedContact = new("HOST")
+    {
+        Description = "An adopted member, as the first host has printed it. Not on that host.",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+
     public static readonly Argument<string> Node = new("NODE")
     {
         Description = "Node id, host or host:port.",

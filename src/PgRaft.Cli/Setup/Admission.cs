@@ -45,13 +45,18 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
             : NodeAt(primary, member) == member.NodeId;
     }
 
+    /// <summary>Until the session ends. The number is a node id, or 0 for the turn to restart.
+    /// </summary>
+    public static bool TryLock(Session session, int number) =>
+        session.IsTrue($"pg_try_advisory_lock({LockSpace}, $1::integer)", number);
+
     /// <summary>No other host gets it while the session lasts.</summary>
     public static int ReserveNodeId(Session primary, int preferred)
     {
         int id = preferred > 0
             ? preferred
             : (int)primary.Value("(SELECT max(node_id) + 1 FROM pgraft.cluster)")!;
-        while (!primary.IsTrue($"pg_try_advisory_lock({LockSpace}, $1::integer)", id)
+        while (!TryLock(primary, id)
             || primary.IsTrue("$1::integer IN (SELECT node_id FROM pgraft.cluster)", id))
         {
             id++;

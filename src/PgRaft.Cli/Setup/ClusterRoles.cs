@@ -18,6 +18,10 @@ internal static class ClusterRoles
         $"host all,replication {Role},+pgraft_join all reject",
     ];
 
+    /// <summary>Whether a rule of pg_hba.conf is about these roles.</summary>
+    public static bool IsOwnRule(string rule) =>
+        rule.Split(' ', ',').Any(word => word is Role or "+pgraft_join");
+
     /// <summary>With the extension, unless they exist.</summary>
     public static void Create(Session session, ReplicationLogin login)
     {
@@ -60,6 +64,6 @@ internal static class ClusterRoles
         }
     }
 
-    private static bool Exist(Session session) =>
+    public static bool Exist(Session session) =>
         session.IsTrue("to_regrole($1) IS NOT NULL", Role);
 }

@@ -21,7 +21,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         new("Adding", CreateCluster),
     ];
 
-    protected InitPlan Plan => new(Options, Server, Installation, Output);
+    protected virtual InitPlan Plan => new(Options, Server, Installation, Output);
 
     public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
@@ -32,14 +32,8 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         var journal =
             Journal.Read(server) ?? new InitPlan(options, server, installation, output).Begin();
         journal.RequireSame(Verb, options);
+        journal.RequireOwnData();
         var membership = journal.Membership;
-        if (installation.SystemId(server.Data) != membership.SystemId)
-        {
-            throw new CommandException(
-                ExitCode.Refused, $"\"{server.Home}\" belongs to another database",
-                "If that is gone, delete this directory.");
-        }
-
         new Runner(new Init(journal, options, output)).Complete();
         output.Step(
             "Cluster", $"{membership.Cluster}; this server is node {membership.Member.NodeId}");
@@ -69,6 +63,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
     {
         if (!HasPgraft())
         {
+            Checkpoint();
             Control.Stop();
             Control.Start();
             Output.Step("Restart", "pgraft is loaded");
@@ -81,6 +76,20 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         // As the other members will: what fails here can still be taken back.
         using var own = login.Open(Membership.Member.Server, Session.Patient);
         Wait.For(Output, Options.StallLimit, () => Member.WhyNotWaiting(own));
+    }
+
+    // So that the shutdown, during which clients wait, has little left to write.
+    private void Checkpoint()
+    {
+        using var session = Server.Postmaster is null || Server.IsStopping ? null : Plan.Open();
+        try
+        {
+            session?.Execute("CHECKPOINT");
+        }
+        catch (CommandException e)
+        {
+            Output.Step("Warning", $"the checkpoint before the restart has not ended: {e.Message}");
+        }
     }
 
     private bool HasPgraft()

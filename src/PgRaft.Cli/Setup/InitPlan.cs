@@ -17,8 +17,7 @@ internal sealed class InitPlan(
 
     private const int Senders = 10;
     private const int Workers = 8;
-    private const string ByHand =
-        "See \"An existing primary with standbys\" in high-availability.md.";
+    private const string ByAdopt = "Use \"pgraft adopt\"; see adopt.md.";
 
     // Those that the user may have been asked to change are left out.
     private const string Pending = """
@@ -34,9 +33,6 @@ internal sealed class InitPlan(
         ("standby.signal", "this server is a standby", "Run \"pgraft init\" on the primary."),
         ("recovery.signal", "this server is being recovered", "Finish that first."),
         ("backup_label", "this data is a backup", "Recover it first."),
-        (
-            "patroni.dynamic.json", "Patroni manages this server",
-            "See from-patroni.md. If it no longer does, remove patroni.dynamic.json."),
     ];
 
     private static readonly (string Condition, string Problem, string Hint)[] Obstacles =
@@ -50,11 +46,8 @@ internal sealed class InitPlan(
         (
             IsLoaded + " OR EXISTS (SELECT FROM pg_file_settings WHERE name ILIKE 'pgraft.%')",
             "this server has a configuration for pgraft already",
-            "A cluster that was set up by hand stays so. To begin again, remove "
-                + "pgraft's settings."),
-        (
-            "current_setting('synchronous_standby_names') <> ''",
-            "commits would no longer wait for the standbys in synchronous_standby_names", ByHand),
+            "\"pgraft adopt\" takes over a cluster that was set up by hand. To begin again "
+                + "instead, remove pgraft's settings."),
         (
             $"EXISTS (SELECT FROM pg_roles WHERE rolname IN ('pgraft_join', "
                 + $"'{ReplicationLogin.Role}'))",
@@ -65,6 +58,9 @@ internal sealed class InitPlan(
             "pg_hba.conf has an error, so the server would not start again",
             "See pg_hba_file_rules."),
     ];
+
+    /// <summary>The server may have standbys, and Patroni may have managed it.</summary>
+    public bool Adopts { get; init; }
 
     /// <summary>As a superuser. An interrupted run may have left the server starting.</summary>
     public Session Open() =>
@@ -81,7 +77,12 @@ internal sealed class InitPlan(
             throw new CommandException(ExitCode.Refused, mark.Problem, mark.Hint);
         }
 
-        var launch = Launch.Of(server);
+        if (Patroni.HasManaged(server) && !Adopts)
+        {
+            throw new CommandException(ExitCode.Refused, "Patroni manages this server", ByAdopt);
+        }
+
+        var launch = Patroni.LaunchOf(server);
         bool isRunning = server.Postmaster is not null;
         var membership = new Membership
         {
@@ -112,8 +113,12 @@ internal sealed class InitPlan(
         }
 
         SetupLock.Clear(server);
-        var journal =
-            new Journal(server, membership, new() { Verb = Init.Verb, WasRunning = isRunning });
+        var journal = new Journal(server, membership, new()
+        {
+            Verb = Adopts ? Adopt.Verb : Init.Verb,
+            WasRunning = isRunning,
+            Former = Adopts ? new(FormerRole.Primary) : null,
+        });
         journal.Save();
         return journal;
     }
@@ -128,6 +133,7 @@ internal sealed class InitPlan(
         string slotLimit = Files.List($"{server.Data}/pg_replslot") is []
             ? $"{(new DriveInfo($"{server.Data}/pg_wal").AvailableFreeSpace / 2) >> 20}MB"
             : "-1";
+        bool isPrimary = !Files.Exists($"{server.Data}/standby.signal");
         (string Name, Func<string, string> Change)[] needs =
         [
             ("shared_preload_libraries", WithPgraft), ("listen_addresses", membership.Member.AddTo),
@@ -137,6 +143,9 @@ internal sealed class InitPlan(
             ("max_replication_slots", n => AtLeast(n, Senders)),
             ("max_worker_processes", n => AtLeast(n, Workers)),
             ("max_slot_wal_keep_size", size => size == "-1" ? slotLimit : size),
+
+            // After the restart, commits would wait for seconds until a standby connects again.
+            ("synchronous_standby_names", names => isPrimary ? "" : names),
         ];
         foreach (var (name, change) in needs)
         {
@@ -147,6 +156,72 @@ internal sealed class InitPlan(
         }
 
         return settings;
+    }
+
+    /// <summary>Checks the networks and the certificate of a cluster's first member.</summary>
+    public void CheckAccess(Member member)
+    {
+        var own = IPAddress.Parse(Network.AddressTowards(member.Server));
+        if (options.Networks is [_, ..]
+            && !options.Networks.Any(n => IPNetwork.Parse(n).Contains(own)))
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"--allow lacks this host's own address, {own}",
+                "Name the networks of all members.");
+        }
+
+        if ((member.AuthorityFile ?? member.CertificateFile ?? member.KeyFile) is not null)
+        {
+            string authority = member.AuthorityFile ?? throw new CommandException(
+                ExitCode.Usage, "a certificate of your own needs its authority", "Give --ca-file.");
+            Secrets.Check(member, File.ReadAllText(authority));
+        }
+    }
+
+    /// <summary>That a restart brings these settings and no others; and tells what they open.
+    /// </summary>
+    public void CheckChanges(
+        Session session, Membership membership, OrderedDictionary<string, string> settings)
+    {
+        if (!options.NoRestart && session.Value(Pending) is { } pending)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"the restart would also change {pending}",
+                "Restart the server first, to see that it starts with that"
+                    + (Adopts ? "." : ", or use --no-restart."));
+        }
+
+        // Patroni's command line is not used again.
+        var overridden = session.Rows(
+            """
+            SELECT name, setting, 'the command line' AS place FROM pg_settings
+            WHERE source = 'command line' AND NOT $1::boolean
+            UNION SELECT lower(name), setting, sourcefile FROM pg_file_settings
+            WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL
+            """,
+            Patroni.HasManaged(server)).Where(
+                row => settings.TryGetValue((string)row!["name"]!, out string? wanted)
+                    && wanted != (string?)row["setting"]).ToArray();
+        if (overridden.Length > 0)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "settings that have to change are set where pgraft does not write",
+                session.IsTrue(IsLoaded)
+                    ? "Move them to postgresql.conf, with the values that they have now."
+                    : "Give them these values there, or move them to postgresql.conf.",
+                string.Concat(overridden.Select(row => $"\nin {row!["place"]}: "
+                    + ConfigText.Line($"{row["name"]}", settings[$"{row["name"]}"]).TrimEnd())));
+        }
+
+        var member = membership.Member;
+        output.Step(
+            "Server",
+            $"PostgreSQL {membership.Major} in {server.Data}, at {member.Server}; Raft "
+                + $"port {member.RaftPort}");
+        Exposure.Announce(
+            session, settings.ContainsKey("listen_addresses") ? $"{member.Server}" : null,
+            settings.ContainsKey("ssl"), options.AllowsTrust, output);
     }
 
     private static string WithPgraft(string libraries) =>
@@ -164,22 +239,7 @@ internal sealed class InitPlan(
             server is { Postmaster: not null, Socket: { } running }
                 ? running.Port
                 : Endpoint.ParsePort(installation.Setting(server, "port", launch.Options)));
-        var own = IPAddress.Parse(Network.AddressTowards(member.Server));
-        if (options.Networks is [_, ..]
-            && !options.Networks.Any(n => IPNetwork.Parse(n).Contains(own)))
-        {
-            throw new CommandException(
-                ExitCode.Usage, $"--allow lacks this host's own address, {own}",
-                "Name the networks of all members.");
-        }
-
-        if ((member.AuthorityFile ?? member.CertificateFile ?? member.KeyFile) is not null)
-        {
-            string authority = member.AuthorityFile ?? throw new CommandException(
-                ExitCode.Usage, "a certificate of your own needs its authority", "Give --ca-file.");
-            Secrets.Check(member, File.ReadAllText(authority));
-        }
-
+        CheckAccess(member);
         return member with { NodeId = 1 };
     }
 
@@ -191,38 +251,16 @@ internal sealed class InitPlan(
             throw new CommandException(ExitCode.Refused, why, hint);
         }
 
-        if (!options.NoRestart && session.Value(Pending) is { } pending)
+        if (session.IsTrue("current_setting('synchronous_standby_names') <> ''"))
         {
-            throw new CommandException(
-                ExitCode.Refused, $"the restart would also change {pending}",
-                "Restart the server first, to see that it starts with that, or use --no-restart.");
+            const string Loss =
+                "commits would no longer wait for the standbys in synchronous_standby_names";
+            output.Step("Warning", Adopts
+                ? $"{Loss}, until one of them is adopted"
+                : throw new CommandException(ExitCode.Refused, Loss, ByAdopt));
         }
 
-        var settings = Settings(membership);
-        var overridden = session.Rows(
-            """
-            SELECT name, 'the command line' AS place FROM pg_settings WHERE source = 'command line'
-            UNION SELECT lower(name), sourcefile FROM pg_file_settings
-            WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL
-            """).Where(row => settings.ContainsKey((string)row!["name"]!)).ToArray();
-        if (overridden.Length > 0)
-        {
-            throw new CommandException(
-                ExitCode.Refused,
-                "settings that have to change are set where pgraft does not write",
-                "Give them these values there, or move them to postgresql.conf.",
-                string.Concat(overridden.Select(row => $"\nin {row!["place"]}: "
-                    + ConfigText.Line($"{row["name"]}", settings[$"{row["name"]}"]).TrimEnd())));
-        }
-
-        var member = membership.Member;
-        output.Step(
-            "Server",
-            $"PostgreSQL {membership.Major} in {server.Data}, at {member.Server}; Raft "
-                + $"port {member.RaftPort}");
-        Exposure.Announce(
-            session, settings.ContainsKey("listen_addresses") ? $"{member.Server}" : null,
-            settings.ContainsKey("ssl"), options.AllowsTrust, output);
+        CheckChanges(session, membership, Settings(membership));
         control.TellOfReboot(output);
         output.Confirm(
             "This restarts the server. Go on?",

@@ -117,6 +117,13 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
 
     public static void RequireNewPlace(Session primary, Member member)
     {
+        if (primary.IsTrue(Adopt.IsMixed))
+        {
+            throw new CommandException(
+                ExitCode.Refused, "some members of that cluster are not adopted yet",
+                "Run \"pgraft adopt\" on their hosts first, or once more on any host.");
+        }
+
         if (Admission.NodeAt(primary, member) is { } id)
         {
             throw new CommandException(

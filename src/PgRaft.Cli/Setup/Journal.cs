@@ -61,6 +61,18 @@ internal sealed record Journal(LocalServer Server, Membership Membership, Progre
         Files.Write(PathOf(Server), all.ToJsonString(SetupJson.Default.Options) + "\n");
     }
 
+    /// <summary>For an operation that keeps the data: it must still be this member's.</summary>
+    public void RequireOwnData()
+    {
+        if (Installation.Find(Server, Membership.Major).SystemId(Server.Data)
+            != Membership.SystemId)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"\"{Server.Home}\" belongs to another database",
+                "If that is gone, delete this directory.");
+        }
+    }
+
     /// <summary>A command that is run again must ask for nothing else.</summary>
     /// <param name="verb">The command.</param>
     /// <param name="options">Its options.</param>

@@ -60,6 +60,7 @@ internal abstract class Operation(Journal journal, SetupOptions options, Output 
             Init.Verb => new Init(journal, options, output),
             Join.Verb => new Join(journal, options, output),
             Reinit.Verb => new Reinit(journal, options, output),
+            Adopt.Verb => Adopt.Of(journal, options, output),
             var verb => throw new CommandException(
                 ExitCode.Refused, $"this release does not know \"pgraft {verb}\"",
                 "Use the release that has begun it."),

@@ -41,5 +41,9 @@ internal sealed record Progress
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public int? CopyNumber { get; set; }
 
+    /// <summary>Of an adoption.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Former? Former { get; init; }
+
     public bool IsDone => Stage == Done;
 }

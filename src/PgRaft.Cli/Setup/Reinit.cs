@@ -34,7 +34,7 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         using var exclusive = new SetupLock(server);
         var journal = Journal.Read(server) ?? throw new CommandException(
             ExitCode.Refused, "this server was not set up by \"pgraft init\" or \"pgraft join\"",
-            "See \"One member is lost\" in backup-and-recovery.md.");
+            "\"pgraft adopt\" takes over a cluster that was set up by hand.");
         journal.RequireSame(Verb, options);
         var progress = journal.Progress;
         if (progress.IsDone || (progress.Stage == Starting && server.Major is null)

@@ -12,7 +12,10 @@ internal sealed class SetupLock : IDisposable
     private const int WouldBlock = 11;
 
     private static readonly string[] Names =
-        [.. Secrets.Names, Enrollment.FileName, Configuration.FileName, "raft", "setup.json"];
+    [
+        .. Secrets.Names, Enrollment.FileName, Configuration.FileName, AdoptedMember.FileName,
+        "raft", "setup.json",
+    ];
 
     private readonly LocalServer _server;
     private readonly FileStream _file;

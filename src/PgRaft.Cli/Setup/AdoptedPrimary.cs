@@ -1,0 +1,16 @@
+// The adoption of a primary without pgraft. It begins a cluster as by "pgraft init", and its
+// standbys keep following it from outside until each of them is adopted.
+// Threading: one thread. Failure: CommandException; see Runner.
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Setup;
+
+internal sealed class AdoptedPrimary(Journal journal, SetupOptions options, Output output)
+    : Init(journal, options, output)
+{
+    public override IReadOnlyList<Step> Steps =>
+        [.. base.Steps, new("Tidying", () => Patroni.RemoveTraces(Server, Configuration))];
+
+    protected override InitPlan Plan =>
+        new(Options, Server, Installation, Output) { Adopts = true };
+}
