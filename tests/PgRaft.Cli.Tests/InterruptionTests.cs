@@ -41,7 +41,8 @@ public sealed class InterruptionTests : ProgramTest
         Assert.InRange(await second.CutAtEachFlushAsync("reinit"), 45, 130);
 
         await first.AwaitHealthyAsync();
-        Assert.Equal("7MB|1", await second.SqlAsync("SELECT current_setting('work_mem'), i FROM t"));
+        Assert.Equal(
+            "7MB|1", await second.SqlAsync("SELECT current_setting('work_mem'), i FROM t"));
     }
 
     [Fact]
