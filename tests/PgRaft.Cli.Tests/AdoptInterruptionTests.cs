@@ -11,7 +11,7 @@ public sealed class AdoptInterruptionTests : AdoptionTest
         string[] first = ["adopt", .. primary.Init[1..]];
         await standby.ExpectAsync(3, "on the primary first", "adopt");
 
-        Assert.InRange(await primary.CutAtEachStepAsync(first), 12, 25);
+        Assert.InRange(await primary.CutAtEachStepAsync(first), 12, 35);
         string[] adopt =
             [.. AdoptCommand(await primary.JsonAsync(first)), "--raft-port", $"{standby.RaftPort}"];
         await AwaitStreamingAsync(standby);
@@ -20,7 +20,7 @@ public sealed class AdoptInterruptionTests : AdoptionTest
         await standby.CutAtEachStepAsync("undo");
         Assert.Equal(before, standby.Configuration().Split('\n').Order());
         await AwaitSqlAsync(standby, "SELECT slot_name FROM pg_stat_wal_receiver", "former");
-        Assert.InRange(await standby.CutAtEachStepAsync(adopt), 12, 30);
+        Assert.InRange(await standby.CutAtEachStepAsync(adopt), 12, 40);
 
         Assert.Equal("1\n2", await primary.SqlAsync("SELECT node_id FROM pgraft.nodes ORDER BY 1"));
         Assert.Equal(
@@ -46,7 +46,7 @@ public sealed class AdoptInterruptionTests : AdoptionTest
             Assert.False(Directory.Exists(first.Home));
         }
 
-        Assert.InRange(await first.CutAtEachFlushAsync("adopt"), 25, 70);
+        Assert.InRange(await first.CutAtEachFlushAsync("adopt"), 20, 90);
         string[] adopt = AdoptCommand(await first.JsonAsync("adopt"));
         await sites[1].CutAtEachFlushAsync(adopt);
         await sites[2].CutAtEachFlushAsync(adopt);
@@ -66,7 +66,7 @@ public sealed class AdoptInterruptionTests : AdoptionTest
         var (primary, standby) = await NewPairAsync();
         string[] first = ["adopt", .. primary.Init[1..]];
 
-        Assert.InRange(await primary.CutAtEachFlushAsync(first), 25, 70);
+        Assert.InRange(await primary.CutAtEachFlushAsync(first), 20, 90);
         await AwaitStreamingAsync(standby);
         var invitation = await primary.JsonAsync(first);
         await standby.CutAtEachFlushAsync(

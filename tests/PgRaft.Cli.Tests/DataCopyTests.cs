@@ -35,6 +35,7 @@ public sealed class DataCopyTests : ProgramTest
 
     // That release has renamed the whole data directory, with the server's own files.
     [Fact]
+    [Trait("Category", "long")]
     public async Task A_reinit_of_release_1_2_is_taken_back_or_continued()
     {
         var (first, invitation) = await NewClusterAsync();

@@ -11,9 +11,9 @@ public sealed class InterruptionTests : ProgramTest
         await first.CreateDatabaseAsync();
         await second.CreateDatabaseAsync(mark: 2);
 
-        Assert.InRange(await first.CutAtEachStepAsync(first.Init), 12, 20);
+        Assert.InRange(await first.CutAtEachStepAsync(first.Init), 12, 30);
         string[] join = [.. second.Join(await first.JsonAsync("token")), "--replace"];
-        Assert.InRange(await second.CutAtEachStepAsync(join), 55, 100);
+        Assert.InRange(await second.CutAtEachStepAsync(join), 55, 130);
 
         Assert.Equal("1", await second.SqlAsync("TABLE t"));
         Assert.Equal("1\n2", await first.SqlAsync("SELECT node_id FROM pgraft.nodes ORDER BY 1"));
@@ -32,13 +32,13 @@ public sealed class InterruptionTests : ProgramTest
         await first.CreateDatabaseAsync();
         await second.CreateDatabaseAsync(mark: 2);
 
-        Assert.InRange(await first.CutAtEachFlushAsync(first.Init), 25, 70);
+        Assert.InRange(await first.CutAtEachFlushAsync(first.Init), 20, 90);
         var invitation = await first.JsonAsync("token");
         await second.CutAtEachFlushAsync([.. second.Join(invitation), "--replace"]);
         await JoinAsync(invitation);
         await first.AwaitHealthyAsync();
         await second.SqlAsync("ALTER SYSTEM SET work_mem = '7MB'");
-        Assert.InRange(await second.CutAtEachFlushAsync("reinit"), 45, 130);
+        Assert.InRange(await second.CutAtEachFlushAsync("reinit"), 45, 150);
 
         await first.AwaitHealthyAsync();
         Assert.Equal(

@@ -139,10 +139,12 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
         _progress.Copy = PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
         _progress.CopyNumber ??= RandomNumberGenerator.GetInt32(LeastCopyNumber, int.MaxValue);
         journal.Save();
-        output.Step("Copy", command is null
-            ? $"from {primary.Server}, after a checkpoint there"
-            : $"for the primary {primary.Server}");
-        new CopyMaker(Places, Partial, command, (text, _) => output.Step("Copy", text))
+        if (command is null)
+        {
+            output.Step("Copy", $"from {primary.Server}, after a checkpoint there");
+        }
+
+        new CopyMaker(Places, Partial, command, Tell)
         {
             Options = ["--progress", "--no-manifest"],
         }.Run(Identify(primary.Server), _progress.Old is { } old ? Places.Of(old.Aside) : []);
@@ -297,6 +299,11 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
             : throw new CommandException(
                 ExitCode.Refused, $"{primary} has another database than this cluster's");
     }
+
+    // Here the command comes from an option, and not from the setting.
+    private void Tell(string message, string? detail) => output.Step(
+        "Copy", message.Replace("pgraft.clone_command", "the clone command")
+            + (detail is null ? "" : $". {detail}"));
 
     private bool ShowProgress(string line)
     {
