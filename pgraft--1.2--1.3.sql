@@ -60,3 +60,21 @@ BEGIN
 			ORDER BY name, seqno DESC NULLS FIRST) last));
 END
 $$;
+
+-- For "pgraft adopt", which has no other way to change a file on another host
+
+CREATE FUNCTION pgraft.finish_adoption() RETURNS void
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	file text := (SELECT sourcefile FROM pg_settings
+		WHERE name = 'pgraft.previous_security' AND sourcefile LIKE '%.pgraft/adoption.conf');
+BEGIN
+	IF file IS NOT NULL THEN
+		EXECUTE format('COPY (SELECT WHERE false) TO %L', file);
+		PERFORM pg_reload_conf();
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION pgraft.finish_adoption() IS 'ends this server''s tolerance of members that are not adopted';
+REVOKE ALL ON FUNCTION pgraft.finish_adoption() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.finish_adoption() TO pgraft_admin;
