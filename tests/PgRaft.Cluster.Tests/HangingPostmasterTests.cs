@@ -12,6 +12,7 @@ namespace PgRaft.Cluster.Tests;
 public sealed class HangingPostmasterTests : ServerTest
 {
     [Fact]
+    [Trait("Category", "timed")]
     public async Task It_is_named_in_the_status_and_hands_over()
     {
         var cluster = await ManagedCluster.StartAsync();

@@ -124,9 +124,6 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     public UpstreamCheck? CheckOf(FailoverState state, int byId, int ofId, long nowMs) =>
         CheckOf(Recent(state, byId, nowMs), ofId);
 
-    /// <summary>Release 1.1, which has no token, does not. That is no trouble.</summary>
-    public bool KeepsSlots(int nodeId) => this[nodeId]?.Report.Token != 0;
-
     /// <summary>Counts are compared only where a server cannot tell: they differ for a moment
     /// whenever a slot is created.</summary>
     public int MissingSlotsOf(FailoverState state, DatabaseReport report)
