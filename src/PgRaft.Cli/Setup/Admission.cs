@@ -73,11 +73,14 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
         Wait.For(output, stallLimit, () =>
         {
             using var own = cluster.Login!.Open(member.Server, Session.Patient);
+
+            // A server that starts with all WAL counts none as received until there is more.
             var wal = own.Row(
                 """
                 SELECT ($1::pg_lsn - pg_last_wal_replay_lsn())::bigint AS behind,
                     EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') AS streams,
-                    coalesce(pg_last_wal_receive_lsn() >= $1::pg_lsn, false) AS has_all
+                    coalesce(greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
+                        >= $1::pg_lsn, false) AS has_all
                 """,
                 goal);
             bool streams = (bool)wal["streams"]!;

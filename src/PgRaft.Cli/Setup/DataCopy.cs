@@ -219,8 +219,9 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
         {
             output.Step(
                 "Old data",
-                $"its {place.Link} is in {place.Path}; do not delete the new directories pgraft.* "
-                    + "with it");
+                $"its {place.Link} is in {place.Path}" + (Places.IsOfCopy(place)
+                    ? ""
+                    : "; do not delete the new directories pgraft.* with it"));
         }
 
         return old.Aside;
