@@ -18,7 +18,7 @@ public sealed class AdoptTests : AdoptionTest
     {
         var sites = await NewHandMadeClusterAsync();
         var (first, second, third) = (sites[0], sites[1], sites[2]);
-        await first.ExpectAsync(3, "pgraft adopt", first.Init);
+        await first.ExpectAsync(3, "pgraft adopt", "init", "--address", first.Address);
         await first.ExpectAsync(3, "pgraft adopt", "token");
         await second.ExpectAsync(3, "on the primary first", "adopt");
         await first.ExpectAsync(2, "another --name", "adopt", "--name", "other");
