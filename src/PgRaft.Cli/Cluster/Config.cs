@@ -133,7 +133,7 @@ internal sealed class Config(ClusterAccess cluster, Output output)
         {
             throw new CommandException(
                 ExitCode.Refused,
-                "nothing was changed: the server runs release 1.2, which does not try a value first",
+                "nothing was changed: the server runs release 1.2, which tries no value first",
                 "Finish the upgrade, or run this on a host that is upgraded and restarted.");
         }
         else if (settings.Count == 1 && rules == Rules.None)
@@ -146,7 +146,7 @@ internal sealed class Config(ClusterAccess cluster, Output output)
             throw new CommandException(
                 ExitCode.Refused,
                 "nothing was changed: the extension's version 1.2 takes only one value at a time",
-                "Change them one by one, or finish the upgrade with ALTER EXTENSION pgraft UPDATE.");
+                "Change them one by one, or run ALTER EXTENSION pgraft UPDATE after the upgrade.");
         }
     }
 
