@@ -45,6 +45,9 @@ internal sealed class Verbs(Output output)
 
     private ClusterAccess Cluster(ParseResult given) => new(Server(given), output);
 
+    private ExitCode Check(LocalServer server) =>
+        new Views(new(server, output), output).Check(IncludeCheck.FindingOf(server));
+
     private Command[] SetupVerbs() =>
     [
         Verb(
@@ -98,7 +101,7 @@ internal sealed class Verbs(Output output)
             "status --watch", "status --json"),
         Verb(
             "check", "List what is wrong on any server, with the remedy.", [],
-            g => new Views(Cluster(g), output).Check(), "check"),
+            g => Check(Server(g)), "check"),
         Verb(
             "history", "List changes of the primary, of the rules and of maintenance.", [],
             g => new Views(Cluster(g), output).History(), "history"),

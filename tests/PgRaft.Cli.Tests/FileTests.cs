@@ -64,11 +64,24 @@ public sealed class FileTests : IDisposable
             () => ConfigText.WithoutBlock("# BEGIN pgraft\nours\nlocal all all peer\n"));
 
     [Theory]
-    [InlineData("b\t # comment\r\n\nc\nown\n", "a")]
-    [InlineData("b\n", "a b c")]
-    [InlineData("c\nb\n", "a b")]
-    public void The_rules_of_the_cluster_keep_their_order(string text, string block) =>
-        Assert.Equal(block.Split(' '), ConfigText.RulesBefore(text, ["a", "b", "c"]));
+    [InlineData("own # comment\n", "+pgraft_join own")]
+    [InlineData("+pgraft_join\nnewer\n", "+pgraft_join newer")]
+    [InlineData("# no rule\n", "+pgraft_join other")]
+    public void The_block_overrides_no_rule_for_other_roles(string text, string rules) =>
+        Assert.Equal(
+            rules.Split(' '),
+            ConfigText.RulesOf(ConfigText.WithRules(text, ["+pgraft_join", "other", "a @file"])));
+
+    [Fact]
+    public void A_rule_without_its_file_is_commented_out_with_all_its_lines() => Assert.Equal(
+        "a\n#b \\\n# @file\nc # @d\n", ConfigText.WithoutOtherFiles("a\nb \\\n @file\nc # @d\n"));
+
+    [Theory]
+    [InlineData("A = 1 # old\nb = 2\n", "a = 3\nb = 2\n")]
+    [InlineData("#a = 1\ninclude_dir = 'd'\n", "#a = 1\na = 3\ninclude_dir = 'd'\n")]
+    [InlineData("b = 2", "b = 2\na = 3\n")]
+    public void A_setting_goes_where_included_files_override_it(string before, string after) =>
+        Assert.Equal(after, ConfigText.WithSetting(before, "a", "a = 3\n"));
 
     [Fact]
     public void Quotes_and_continued_lines_stay_one_rule() => Assert.Equal(

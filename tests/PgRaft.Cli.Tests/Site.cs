@@ -16,6 +16,9 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     public string Data => $"{root}/data";
 
+    /// <summary>The directory of postgresql.conf.</summary>
+    public string Config { get; private set; } = $"{root}/data";
+
     public string Home => $"{Data}.pgraft";
 
     public int Port { get; } = place.NetworkNamespace is null ? Ports.Next() : 5432;
@@ -46,13 +49,28 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     ];
 
     /// <summary>A running server without pgraft, whose table has the given number.</summary>
-    public async Task CreateDatabaseAsync(int? mark = 1, string settings = "")
+    public async Task CreateDatabaseAsync(
+        int? mark = 1, string settings = "", bool isLikeDebian = false)
     {
         await DataTemplate.CopyToAsync(Data);
         File.AppendAllText(
             $"{Data}/postgresql.conf",
             $"port = {Port}\nunix_socket_directories = '@pgraft'\n"
                 + $"shared_buffers = 16MB\n{settings}");
+        if (isLikeDebian)
+        {
+            Config = $"{root}/etc";
+            await Command.TryRunAsServerUserAsync("mkdir", "-p", $"{Config}/conf.d");
+            foreach (string name in (string[])["postgresql.conf", "pg_hba.conf", "pg_ident.conf"])
+            {
+                File.Move($"{Data}/{name}", $"{Config}/{name}");
+            }
+
+            File.AppendAllText(
+                $"{Config}/postgresql.conf",
+                $"data_directory = '{Data}'\ninclude_dir = 'conf.d'\n");
+        }
+
         await PgCtlAsync("start");
         if (mark is not null)
         {
@@ -62,7 +80,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     public Task<CommandResult> TryRunAsync(string[] arguments, params string[] environment) =>
         Command.TryRunAsync(
-            "env", [.. OnHost, "env", .. environment, Program, .. arguments, "-D", Data]);
+            "env", [.. OnHost, "env", .. environment, Program, .. arguments, "-D", Config]);
 
     /// <summary>Returns all that it has printed.</summary>
     public async Task<string> ExpectAsync(int status, string text, params string[] arguments)
@@ -124,7 +142,8 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
         [
             "STARTED_BY=hand", .. OnHost,
             .. TestRun.IsRoot ? (string[])["runuser", "-u", TestRun.ServerUser, "--"] : [],
-            $"{TestRun.BinDirectory}/pg_ctl", "-s", "-D", Data, "-l", $"{root}/log", .. arguments,
+            $"{TestRun.BinDirectory}/pg_ctl", "-s", "-D", Config, "-l", $"{root}/log",
+            .. arguments,
         ]);
 
     public Task<string> EnvironmentAsync() => SqlAsync(
@@ -134,7 +153,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     public Task CrashAsync() => PgCtlAsync("stop", "-m", "immediate");
 
     public string Configuration() => string.Concat(
-        Directory.GetFiles(Data, "*.conf").Order().Select(File.ReadAllText));
+        Directory.GetFiles(Config, "*.conf").Order().Select(File.ReadAllText));
 
     public async ValueTask DisposeAsync()
     {

@@ -32,12 +32,29 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         WHERE error IS NOT NULL
         """;
 
-    public ExitCode Check()
+    // pgraft.conf has its own list, so a library that is added to postgresql.conf is not loaded.
+    private const string IgnoredLibraries = """
+        SELECT DISTINCT $1::integer, 'warning', 'shared_preload_libraries',
+            format('line %s of %s has a library that is not loaded, because %s overrides it',
+                f.sourceline, f.sourcefile, o.sourcefile),
+            'Add the library in pgraft.conf too, or with "pgraft config set", and restart.'
+        FROM pg_file_settings f JOIN pg_file_settings o ON lower(o.name) = lower(f.name)
+        WHERE lower(f.name) = 'shared_preload_libraries' AND o.sourcefile LIKE '%/pgraft.conf'
+            AND f.seqno < o.seqno AND NOT string_to_array(translate(f.setting, ' "', ''), ',')
+                <@ string_to_array(translate(
+                    o.setting || ',' || current_setting('shared_preload_libraries'), ' "', ''), ',')
+        """;
+
+    /// <param name="ofFiles">What this host's files show, even if no server answers.</param>
+    public ExitCode Check(JsonObject? ofFiles)
     {
-        using var session = cluster.Open();
+        using var session = OpenOrTell(ofFiles);
         var result = session.Row("SELECT state, takes_writes, reason FROM pgraft.database");
         JsonNode[] findings =
-            [.. ServersOf(session).SelectMany(m => FindingsOf(m!, session))];
+        [
+            .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
+            .. ServersOf(session).SelectMany(m => FindingsOf(m!, session)),
+        ];
         result["findings"] = new JsonArray(findings);
         var lines = findings
             .GroupBy(f => $"{f["severity"]}: {f["name"]}: {f["finding"]}\n  {f["advice"]}")
@@ -90,6 +107,18 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         return ExitCode.Done;
     }
 
+    private Session OpenOrTell(JsonObject? finding)
+    {
+        try
+        {
+            return cluster.Open();
+        }
+        catch (CommandException e) when ((string?)finding?["severity"] == "critical")
+        {
+            throw e.With(e.Code, $"{finding["name"]}: {finding["finding"]}. {finding["advice"]}");
+        }
+    }
+
     private IEnumerable<JsonNode?> ServersOf(Session session) =>
         cluster.Members(session).Where(m => (string?)m!["role"] != "witness");
 
@@ -105,7 +134,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                     ExitCode.Unavailable, "no way to log in there is known");
             var session = other ?? asked;
             string query = session.IsTrue("current_setting('is_superuser')::boolean")
-                ? $"{Findings} UNION ALL {FileErrors}"
+                ? $"{Findings} UNION ALL {FileErrors} UNION ALL {IgnoredLibraries}"
                 : Findings;
             return session.Rows(query, id).Select(row => row!.DeepClone());
         }

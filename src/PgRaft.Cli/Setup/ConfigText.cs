@@ -1,6 +1,7 @@
 // Changes to the text of postgresql.conf and pg_hba.conf. All else stays byte for byte.
 // Threading: pure. Failure: CommandException for a block that has lost one of its marks.
 using System.Text.RegularExpressions;
+using PgRaft.Cli.Cluster;
 
 namespace PgRaft.Cli.Setup;
 
@@ -46,9 +47,33 @@ internal static partial class ConfigText
 
     public static string WithoutInclude(string text) => Include().Replace(text, "");
 
+    /// <summary>The directory of the last include_dir, as it is written; null = there is none.
+    /// </summary>
+    public static string? IncludedDirectory(string text) =>
+        IncludeDirectory().Matches(text).LastOrDefault()?.Groups[1].Value;
+
+    /// <summary>With a setting's line where a person would put it: in place of its present one, or
+    /// else before the included files, so that those can override it.</summary>
+    public static string WithSetting(string text, string name, string line)
+    {
+        var lines = SettingLine().Matches(text);
+        var place = lines.LastOrDefault(l => NameOf(l) == name)
+            ?? lines.FirstOrDefault(l => IsDirective(NameOf(l)));
+        return place is null ? Append(text, line)
+            : text[..place.Index] + line
+                + text[(place.Index + (NameOf(place) == name ? place.Length : 0))..];
+    }
+
+    public static bool IncludesFiles(string text) =>
+        SettingLine().Matches(text).Any(line => IsDirective(NameOf(line)));
+
+    /// <summary>The names of the settings that it has.</summary>
+    public static IEnumerable<string> NamesOf(string text) => SettingLine().Matches(text)
+        .Select(NameOf).Where(name => name != "" && !IsDirective(name)).Distinct();
+
     /// <summary>The lines whose setting passes a test; the name of other lines is empty.</summary>
     public static string Filter(string text, Func<string, bool> keeps) => SettingLine().Replace(
-        text, line => keeps(line.Groups[1].Value.ToLowerInvariant()) ? line.Value : "");
+        text, line => keeps(NameOf(line)) ? line.Value : "");
 
     /// <summary>First, because the first rule that fits counts.</summary>
     public static string WithBlock(string text, IEnumerable<string> rules) =>
@@ -74,19 +99,44 @@ internal static partial class ConfigText
             .Where(rule => rule.Length > 0),
     ];
 
-    /// <summary>The fewest rules for the block with which the file begins as wanted. Their order
-    /// counts, so only those at the end can be left to the file.</summary>
-    public static string[] RulesBefore(string text, string[] wanted)
+    /// <summary>With those of the rules that concern pgraft's roles at its beginning. The others go
+    /// only into a file without any, because in the block they would override the file's own.
+    /// </summary>
+    public static string WithRules(string text, string[] rules)
     {
-        string[] own = RulesOf(WithoutBlock(text));
-        return wanted[..Enumerable.Range(0, wanted.Length + 1)
-            .First(count => own.AsSpan().StartsWith(wanted.AsSpan(count)))];
+        var ofPgraft = rules.ToLookup(
+            r => r.Contains(ReplicationLogin.Role, StringComparison.Ordinal)
+                || r.Contains("+pgraft_join", StringComparison.Ordinal));
+        string[] present = RulesOf(text);
+        string[] block = [.. ofPgraft[true]];
+        string others = present is []
+            ? string.Concat(ofPgraft[false].Where(r => !NeedsAnotherFile(r)).Select(r => $"{r}\n"))
+            : "";
+        return present.AsSpan().StartsWith(block) ? text
+            : WithBlock(others is "" ? text : Append(text, others), block);
     }
+
+    /// <summary>With a comment sign before each rule that needs another file.</summary>
+    public static string WithoutOtherFiles(string text) => RuleLines().Replace(
+        text, rule => RulesOf(rule.Value).Any(NeedsAnotherFile)
+            ? $"#{rule.Value.Replace("\n", "\n#")}"
+            : rule.Value);
 
     /// <summary>Without that file PostgreSQL would not start.</summary>
     public static bool NeedsAnotherFile(string rule) =>
         rule.StartsWith("include", StringComparison.Ordinal) || rule.Contains(" @")
             || rule.Contains(",@");
+
+    private static string NameOf(Match line) => line.Groups[1].Value.ToLowerInvariant();
+
+    private static bool IsDirective(string name) =>
+        name is "include" or "include_if_exists" or "include_dir";
+
+    [GeneratedRegex(@"^[ \t]*include_dir[ \t=]+'([^'\n]+)'", RegexOptions.Multiline)]
+    private static partial Regex IncludeDirectory();
+
+    [GeneratedRegex(@"^(?:.*\\\r?\n)*.+", RegexOptions.Multiline)]
+    private static partial Regex RuleLines();
 
     [GeneratedRegex(@"^[ \t]*include[ \t=]+'pgraft\.conf'.*\n?", RegexOptions.Multiline)]
     private static partial Regex Include();

@@ -1,5 +1,8 @@
-// What the program owns of a server's configuration: pgraft.conf, the line that includes it, and a
+// What the program owns of a server's configuration: pgraft.conf, the lines that include it, and a
 // marked block of pg_hba.conf.
+//
+// Tools such as Ansible replace postgresql.conf by a template. So pgraft.conf is included twice
+// where that is possible: last in postgresql.conf, and by a file in its include_dir.
 // Threading: one thread. Failure: CommandException; each step can be repeated.
 using PgRaft.Cli.Host;
 
@@ -9,14 +12,28 @@ internal sealed class Configuration(LocalServer server, Installation installatio
 {
     public const string FileName = "pgraft.conf";
 
+    // The files of an include_dir are read in the order of their names.
+    private const string SecondIncludeName = "zz-pgraft.conf";
+
     private const string Header =
         "# Written by pgraft init or join. These values override those of postgresql.conf:\n"
         + "# change them here.\n";
 
     public string OwnFile => $"{Path.GetDirectoryName(MainFile)}/{FileName}";
 
-    public bool IsInstalled =>
-        ConfigText.HasInclude(Files.Read(MainFile)) && Files.Read(OwnFile).Length > 0;
+    public bool IsInstalled => Files.Read(OwnFile).Length > 0
+        && (ConfigText.HasInclude(Files.Read(MainFile)) || File.Exists(SecondInclude?.Path));
+
+    /// <summary>The file that includes pgraft.conf from the include_dir, and its line. Null if
+    /// there is no such directory beside postgresql.conf: one elsewhere may be another server's
+    /// too.</summary>
+    public (string Path, string Line)? SecondInclude =>
+        Path.GetDirectoryName(MainFile) is { } home
+        && ConfigText.IncludedDirectory(Files.Read(MainFile)) is { } name
+        && Path.GetFullPath(Path.Combine(home, name)).TrimEnd('/') is var directory
+        && Path.GetDirectoryName(directory) == home && Libc.MayWrite(directory)
+            ? ($"{directory}/{SecondIncludeName}", $"include_if_exists '../{FileName}'")
+            : null;
 
     /// <summary>For a reinit of a server that has lost its data directory.</summary>
     public string Saved => Files.Read($"{server.Home}/{FileName}");
@@ -26,9 +43,9 @@ internal sealed class Configuration(LocalServer server, Installation installatio
         && File.Exists(Path.Combine(server.Data, Current("ssl_cert_file")))
         && File.Exists(Path.Combine(server.Data, Current("ssl_key_file")));
 
-    private string RulesFile => Current("hba_file");
+    public string RulesFile => Current("hba_file");
 
-    private string MainFile =>
+    public string MainFile =>
         launch.Options.Select(option => option.Split('=', 2))
             .LastOrDefault(o => o is [var name, _] && name.Replace('-', '_').EndsWith(
                 "config_file", StringComparison.Ordinal))?[1]
@@ -52,44 +69,45 @@ internal sealed class Configuration(LocalServer server, Installation installatio
             ? value
             : Find(name, "-c", $"{name}={value}");
 
-    /// <summary>The rules of pg_hba.conf that are not among these.</summary>
-    public IEnumerable<string> RulesBeyond(string[] rules) =>
-        ConfigText.RulesOf(Files.Read(RulesFile)).Except(rules);
-
-    /// <summary>The line that makes it count comes last.</summary>
+    /// <summary>The lines that make it count come last.</summary>
     /// <param name="settings">The text of pgraft.conf.</param>
-    /// <param name="rules">What pg_hba.conf has to begin with.</param>
+    /// <param name="rules">See <see cref="ConfigText.WithRules"/>.</param>
     /// <param name="output">Told of the files.</param>
     public void Install(string settings, string[] rules, Output output)
     {
         string rulesFile = RulesFile;
-        Files.Edit(rulesFile, text =>
-        {
-            var missing = ConfigText.RulesBefore(text, rules).ToLookup(ConfigText.NeedsAnotherFile);
-            foreach (string rule in missing[true])
-            {
-                output.Step("Warning", $"add this rule with its file to {rulesFile}: {rule}");
-            }
-
-            return ConfigText.WithBlock(text, missing[false]);
-        });
+        Files.Edit(rulesFile, text => ConfigText.WithRules(text, rules));
         Files.Write($"{server.Home}/{FileName}", settings);
 
         // Every user may read Debian's postgresql.conf.
         Files.WriteLike(rulesFile, OwnFile, settings);
+        new CopiedConfiguration(server, this).FillIfEmpty();
         Files.Edit(MainFile, ConfigText.WithInclude);
+        if (SecondInclude is var (path, line))
+        {
+            Files.WriteLike(
+                MainFile, path,
+                $"# Keeps pgraft's settings if postgresql.conf is replaced.\n{line}\n");
+        }
+
         output.Step("Settings", $"{OwnFile}, and a block in {rulesFile}");
     }
 
     public void RemoveSettings()
     {
+        if (SecondInclude is var (path, _))
+        {
+            Files.Delete(path);
+        }
+
         Files.Edit(MainFile, ConfigText.WithoutInclude);
-        File.Delete(OwnFile);
+        Files.Delete(OwnFile);
     }
 
     public void Remove()
     {
         RemoveSettings();
         Files.Edit(RulesFile, ConfigText.WithoutBlock);
+        new CopiedConfiguration(server, this).TakeBack();
     }
 }

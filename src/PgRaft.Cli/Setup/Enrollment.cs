@@ -30,6 +30,12 @@ internal sealed record Enrollment(
         ["synchronous_commit"] = "on",
     };
 
+    /// <summary>Its pg_ident.conf; null = it runs release 1.2, or has no such file.</summary>
+    public byte[]? Ident { get; init; }
+
+    /// <summary>The names in its pgraft.conf; null = it runs release 1.2.</summary>
+    public string[]? Overrides { get; init; }
+
     public static bool IsOfOneHost(string setting) => SettingScopes.IsOfOneHost(setting);
 
     public static Enrollment Fetch(Endpoint member, JoinToken token)
@@ -48,6 +54,11 @@ internal sealed record Enrollment(
     public IEnumerable<KeyValuePair<string, string>> ReadSharedSettings() => Settings
         .UnionBy(SafeDefaults.Where(s => Major > 14 || s.Key != "archive_library"), s => s.Key)
         .Where(s => !IsOfOneHost(s.Key));
+
+    /// <summary>Whether the member has a setting in pgraft.conf. Release 1.2 does not say, so then
+    /// it is what "pgraft init" usually puts there.</summary>
+    public bool IsOverride(string name) => Overrides?.Contains(name)
+        ?? name is "shared_preload_libraries" or "wal_log_hints" or "max_slot_wal_keep_size";
 
     /// <summary>The member's rules of pg_hba.conf.</summary>
     public string[] ReadRules() => ConfigText.RulesOf(Encoding.Latin1.GetString(Hba));

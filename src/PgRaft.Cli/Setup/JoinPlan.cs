@@ -95,24 +95,8 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         settings["listen_addresses"] =
             member.AddTo(listen is "*" or "0.0.0.0" ? listen : "localhost");
         settings["port"] = $"{member.Port}";
-        foreach (var (name, value) in enrollment.ReadSharedSettings())
-        {
-            string? taken = configuration.With(name, value);
-            if (taken is null)
-            {
-                output.Step("Warning", $"the cluster's value of {name} is not valid on this host");
-            }
-            else if (taken != configuration.Find(name))
-            {
-                settings[name] = value;
-            }
-        }
-
-        configuration.Install(Configuration.TextOf(settings), membership.Rules, output);
-        foreach (string rule in configuration.RulesBeyond(membership.Rules))
-        {
-            output.Step("Warning", $"this server's pg_hba.conf also has: {rule}");
-        }
+        new CopiedConfiguration(server, configuration).Take(enrollment, settings, output);
+        configuration.Install(Configuration.TextOf(settings), [], output);
     }
 
     public static void RequireNewPlace(Session primary, Member member)

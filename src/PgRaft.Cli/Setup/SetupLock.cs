@@ -14,7 +14,7 @@ internal sealed class SetupLock : IDisposable
     private static readonly string[] Names =
     [
         .. Secrets.Names, Enrollment.FileName, Configuration.FileName, AdoptedMember.FileName,
-        "raft", "setup.json",
+        CopiedConfiguration.BeforeName, CopiedConfiguration.JoinedName, "raft", "setup.json",
     ];
 
     private readonly LocalServer _server;
