@@ -208,7 +208,7 @@ internal sealed partial class DatabaseFaults
             () => ProgramSetup.TryRunAsync(server, arguments), result => result.Status is 0 or 6,
             StartLimit);
 
-    private Task AwaitSettingAsync(string name, int value) => Task.WhenAll(
+    private Task<int[]> AwaitSettingAsync(string name, int value) => Task.WhenAll(
         cluster.Servers.Servers.Concat(Replicas).Select(server => Poll.UntilAsync(
             $"node {server.NodeId} has the confirmed {name} = {value}",
             () => server.ScalarAsync<int>(
