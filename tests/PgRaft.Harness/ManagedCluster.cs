@@ -6,7 +6,6 @@
 // Threading: one test drives it. Failure: what does not happen in time throws with what was
 // awaited.
 using System.Diagnostics;
-using System.Globalization;
 
 namespace PgRaft.Harness;
 
@@ -17,6 +16,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
 
     // Under load there may be no moment at which all standbys have everything.
     private static readonly TimeSpan MostLag = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RestartLimit = TimeSpan.FromSeconds(60);
 
     public TestCluster Servers { get; } = servers;
 
@@ -38,8 +38,12 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             await primary.ExecuteAsync("CREATE TABLE probe (i int)");
             await (prepare?.Invoke(primary) ?? Task.CompletedTask);
             await cluster.AwaitManagementAsync(hasDefaults);
+
+            // Joins take long enough for a busy machine to replace the primary.
+            await cluster.PauseFailoverAsync("'1 hour'");
             await cluster.JoinAsync(size, configure, placeOf, walDiskOf);
             await cluster.AwaitStandbysAsync();
+            await cluster.PauseFailoverAsync("NULL");
         });
 
     /// <summary>Sets it up by hand; returns when all follow the primary, which is node 1.</summary>
@@ -207,6 +211,11 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
         }
     }
 
+    private Task PauseFailoverAsync(string interval) => Poll.UntilAsync(
+        $"maintenance for {interval}",
+        () => Servers[1].ScalarAsync<bool>(
+            $"SELECT count(*) = 1 FROM pgraft_maintenance({interval})"));
+
     // Restarts come last: while there are two members, each would cost the majority.
     private async Task JoinAsync(
         int size, Action<TestServer>? configure, Func<int, ServerPlace>? placeOf,
@@ -228,7 +237,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             await standby.StopAsync();
             await (walDiskOf(standby.NodeId)?.TakeWalOfAsync(standby) ?? Task.CompletedTask);
             await standby.StartAsync();
-            await FollowedAsync(Servers[1]);
+            await FollowedAsync(Servers[1], RestartLimit);
         }
     }
 
@@ -259,10 +268,14 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
         foreach (var server in Servers.Servers.Skip(1))
         {
             await server.WaitForStateAsync("WAITING");
-            await primary.ExecuteAsync(string.Create(
-                CultureInfo.InvariantCulture,
-                $"SELECT pgraft_add_node({server.NodeId}, '{server.Place.Address}', "
-                    + $"{server.RaftPort})"));
+
+            // On a busy machine the first handshake of TLS can take longer than the leader waits.
+            await Poll.UntilAsync($"node {server.NodeId} is added", () => primary.ScalarAsync<bool>(
+                """
+                SELECT CASE WHEN $1 IN (SELECT node_id FROM pgraft_get_nodes()) THEN true
+                    ELSE pgraft_add_node($1, $2, $3) END
+                """,
+                server.NodeId, server.Place.Address, server.RaftPort));
         }
     }
 
