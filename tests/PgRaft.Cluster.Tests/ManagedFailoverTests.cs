@@ -137,7 +137,7 @@ public sealed class ManagedFailoverTests : ServerTest
 
     private async Task<ManagedCluster> ClusterAsync()
     {
-        var cluster = await ManagedCluster.StartAsync();
+        var cluster = await ManagedCluster.LayOutAsync();
         Keep(cluster.Servers);
         return cluster;
     }
