@@ -75,7 +75,7 @@ is_of_cluster(void)
 	return pgraft_manage_replication && pgraft_has_marker(PGRAFT_MARKER_RECORD);
 }
 
-/* Up to where this standby may decode.  A primary of release 1.1 holds nobody back either. */
+/* Up to where this standby may decode. */
 static XLogRecPtr
 ask_for_confirmed(void)
 {
@@ -84,8 +84,6 @@ ask_for_confirmed(void)
 	PgraftPosition primary;
 	PgraftWaitResult result = pgraft_ask_primary(&wait, PGRAFT_NEW_QUESTION, &primary);
 
-	if (wait.is_unsupported)
-		return PG_UINT64_MAX;
 	if (result == PGRAFT_WAIT_FAILED && !has_told)
 		ereport(LOG,
 				(errmsg("pgraft: decoding of replication slot \"%s\" waits, because this standby does not know which WAL is confirmed",

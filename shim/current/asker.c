@@ -56,13 +56,9 @@ fetch_position(PgraftPosition *position)
 	if (pgraft_upstream_of(pg_atomic_read_u64(&pgraft_gate->role)) == 0 || PrimaryConnInfo[0] == '\0')
 		return "this server follows no primary of a managed database at present";
 	failure = pgraft_ask_upstream(conninfo.data, PGRAFT_ASKER_OPTION, PGRAFT_QUESTION, &text);
-	if (failure != NULL || text == NULL || strcmp(text, PGRAFT_UNSUPPORTED) != 0)
-		return failure ?: pgraft_parse_position(text, position);
-
-	/* Any server says that.  The WAL receiver has checked whose stream it takes. */
-	*position = (PgraftPosition) {0};
-	return pg_atomic_read_u32(&pgraft_gate->copies.has_old_primary) != 0 ? NULL :
-		"the server at its address does not run pgraft 1.2 or later, and may be another";
+	if (failure == NULL && text != NULL && strcmp(text, PGRAFT_UNSUPPORTED) == 0)
+		return "the server at its address does not run pgraft 1.2 or later, and may be another";
+	return failure ?: pgraft_parse_position(text, position);
 }
 
 /* Numbered first, sent second.  False if it has failed. */

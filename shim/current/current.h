@@ -35,7 +35,7 @@ extern const char *pgraft_parse_position(const char *text, PgraftPosition *posit
 #define PGRAFT_ASKER_NAME "pgraft current reads"
 #define PGRAFT_ASKER_OPTION "-c pgraft_member.asks=1"
 
-/* Release 1.1 does not have the setting. */
+/* A server without pgraft lacks the setting.  The responders of all releases know this very text. */
 #define PGRAFT_UNSUPPORTED "unsupported"
 #define PGRAFT_QUESTION \
 	"SELECT coalesce(current_setting('" PGRAFT_POSITION_SETTING "', true), '" PGRAFT_UNSUPPORTED "')"
@@ -60,7 +60,6 @@ typedef struct PgraftWait
 {
 	int64		give_up_ms;		/* by pgraft_boot_ms() */
 	char		reason[PGRAFT_REASON_BYTES];	/* of PGRAFT_WAIT_FAILED */
-	bool		is_unsupported; /* it has failed for the primary's release */
 } PgraftWait;
 
 extern bool pgraft_follows_in(uint64 epoch);

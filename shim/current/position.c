@@ -30,7 +30,7 @@ pgraft_is_permitted(uint64 *epoch)
 	uint64		permit = pgraft_read_permit();
 
 	*epoch = PGRAFT_PERMIT_EPOCH(permit);
-	return !RecoveryInProgress() && PGRAFT_PERMIT_END(permit) != PGRAFT_PERMIT_NOT_NEEDED &&
+	return !RecoveryInProgress() && pgraft_is_managed_by(permit) &&
 		pgraft_permit_allows(permit, true);
 }
 

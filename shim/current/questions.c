@@ -222,12 +222,6 @@ pgraft_ask_primary(PgraftWait *wait, uint64 question, PgraftPosition *position)
 			break;
 		result = RecoveryInProgress() ? pgraft_nap_on(wait, queue, answers) : PGRAFT_WAIT_PROMOTED;
 	}
-	wait->is_unsupported = result == PGRAFT_WAIT_DONE && position->timeline == 0;
-	if (wait->is_unsupported)
-	{
-		strlcpy(wait->reason, "The primary does not run pgraft 1.2 or later.", sizeof(wait->reason));
-		return PGRAFT_WAIT_FAILED;
-	}
 	if (result != PGRAFT_WAIT_FAILED)
 		return result;
 	SpinLockAcquire(&questions->lock);

@@ -30,9 +30,6 @@
 #define WAIT_LIMIT_MS 1000
 #define REPLAY_LIMIT_MS 200
 
-/* In data_dir; the core writes it (ResumptionsFile.cs). */
-#define RESUMPTIONS "resumptions"
-
 #define LOOK_AT_DATA "Look for the transaction's changes in the data."
 
 typedef enum Outcome
@@ -89,7 +86,7 @@ is_on_timelines(const PgraftToken *token, List *history)
 static bool
 is_resumed_before(const PgraftToken *token)
 {
-	char	   *path = pgraft_in_data_dir(RESUMPTIONS);
+	char	   *path = pgraft_marker_path(PGRAFT_MARKER_RESUMPTIONS);
 	FILE	   *file = AllocateFile(path, "r");
 	bool		is_found = false;
 	unsigned long long epoch;

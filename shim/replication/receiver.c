@@ -41,7 +41,6 @@ static walrcv_connect_fn next_connect;
 static walrcv_get_conninfo_fn next_get_conninfo;
 static walrcv_receive_fn next_receive;
 static uint64 token = 0;
-static bool asks_for_slots = false;
 
 /* Never 0. */
 uint64
@@ -122,7 +121,6 @@ connect_with_secrets(const char *conninfo, PGRAFT_CONNECT_PARAMETERS)
 
 	if (MyBackendType == B_WAL_RECEIVER)
 		require_present_role(conninfo);
-	asks_for_slots = strstr(conninfo, PLACEHOLDER) != NULL && slots_option()[0] != '\0';
 	if ((MyBackendType != B_WAL_RECEIVER && !pgraft_is_slot_sync()) ||
 		(!pgraft_manage_replication && strstr(conninfo, PLACEHOLDER) == NULL))
 		return next_connect(conninfo, PGRAFT_CONNECT_ARGUMENTS);
@@ -155,7 +153,7 @@ receive_without_slots(WalReceiverConn *connection, char **buffer, pgsocket *wait
 
 	do
 		size = next_receive(connection, buffer, wait_fd);
-	while (MyBackendType == B_WAL_RECEIVER && pgraft_receive_slots(size > 0 ? *buffer : NULL, size, asks_for_slots));
+	while (MyBackendType == B_WAL_RECEIVER && pgraft_receive_slots(size > 0 ? *buffer : NULL, size));
 	return size;
 }
 

@@ -68,7 +68,6 @@ typedef struct PgraftStandbys
 typedef struct PgraftCopies
 {
 	pg_atomic_uint32 missing;	/* as missing_slots in pgraft_abi.h */
-	pg_atomic_uint32 has_old_primary;	/* it has asked for them, and gets only WAL */
 	pg_atomic_uint32 has_new_files;
 	pg_atomic_uint64 wanted_lsn;	/* files from here on are to be fetched; 0 = none */
 	pg_atomic_uint64 mapped_lsn;	/* mappings from here on were, and are kept; 0 = none */

@@ -66,7 +66,6 @@ end_of_stream(TimeLineID *timeline)
 static void
 at_exit(int code, Datum arg)
 {
-	pg_atomic_write_u32(&pgraft_shared()->gate.copies.has_old_primary, 0);
 	pgraft_want_older_files(InvalidXLogRecPtr);
 	pgraft_mark_end_of_stream(end_of_stream);
 }
@@ -413,16 +412,15 @@ follow_message(void)
 }
 
 static void
-note_wal(const char *message, int size, bool has_asked)
+note_wal(const char *message, int size)
 {
 	uint64		start;
 
-	/* A primary of release 1.1, or no member at all. */
+	/* WAL without slots before it: this server is a read replica, or no member at all. */
 	if (unlikely(message_memory == NULL))
 	{
 		forget_message();
 		follow_message();
-		pg_atomic_write_u32(&pgraft_shared()->gate.copies.has_old_primary, has_asked);
 	}
 	memcpy(&start, message + 1, sizeof(start));
 	streamed_lsn = Max(streamed_lsn, pg_ntoh64(start) + size - WAL_HEAD_BYTES);
@@ -438,10 +436,10 @@ is_retry_due(void)
 
 /*
  * Called with whatever a WAL receiver gets; size 0 = nothing for now.  True if that was
- * the primary's slots, for which it may have asked when it connected.
+ * the primary's slots.
  */
 bool
-pgraft_receive_slots(const char *message, int size, bool has_asked)
+pgraft_receive_slots(const char *message, int size)
 {
 	if (size > 0 && message[0] == PGRAFT_SLOTS_MESSAGE)
 	{
@@ -451,7 +449,7 @@ pgraft_receive_slots(const char *message, int size, bool has_asked)
 		return true;
 	}
 	if (size >= WAL_HEAD_BYTES && message[0] == 'w')
-		note_wal(message, size, has_asked);
+		note_wal(message, size);
 	else if (size == 0 && is_retry_due())
 		follow_message();
 	return false;

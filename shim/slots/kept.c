@@ -23,7 +23,6 @@ pgraft_slots_init(PgraftStandbys *standbys, PgraftCopies *copies)
 	pg_atomic_init_u32(&standbys->slot_moves, 0);
 	pg_atomic_init_u32(&standbys->slot_marks, 0);
 	pg_atomic_init_u32(&copies->missing, (uint32) -1);
-	pg_atomic_init_u32(&copies->has_old_primary, 0);
 	pg_atomic_init_u32(&copies->has_new_files, 0);
 	pg_atomic_init_u64(&copies->wanted_lsn, InvalidXLogRecPtr);
 	pg_atomic_init_u64(&copies->mapped_lsn, InvalidXLogRecPtr);

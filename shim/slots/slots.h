@@ -139,7 +139,7 @@ extern void pgraft_tend_member_slots(XLogRecPtr oldest);
 
 extern void pgraft_note_start_in_slots(bool awaits_promotion);
 extern void pgraft_serve_member(bool takes_slots);
-extern bool pgraft_receive_slots(const char *message, int size, bool has_asked);
+extern bool pgraft_receive_slots(const char *message, int size);
 extern void pgraft_tend_slots(void);
 extern XLogRecPtr pgraft_check_consumer(XLogRecPtr start_lsn);
 extern int32 pgraft_find_in_slots(PgraftFinding *findings);
