@@ -17,12 +17,6 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#define FAILOVER_COLUMNS 11
-#define FAILOVER_COLUMNS_1_1 9
-#define STATUS_COLUMNS 7
-#define HISTORY_COLUMNS 11
-#define ZONE_COLUMNS 2
-
 /* A session has so long to send the answer of a switchover to its client. */
 #define ANSWER_MS 100
 
@@ -36,90 +30,10 @@
 /* Less than a page of WAL is usually a number that was meant as megabytes. */
 #define SMALL_LAG_BYTES 8192
 
-PG_FUNCTION_INFO_V1(pgraft_get_cluster);
-PG_FUNCTION_INFO_V1(pgraft_get_failover);
-PG_FUNCTION_INFO_V1(pgraft_get_failover_state);
-PG_FUNCTION_INFO_V1(pgraft_get_database);
-PG_FUNCTION_INFO_V1(pgraft_get_failover_history);
-PG_FUNCTION_INFO_V1(pgraft_get_zones);
-PG_FUNCTION_INFO_V1(pgraft_why_needed);
 PG_FUNCTION_INFO_V1(pgraft_switchover);
 PG_FUNCTION_INFO_V1(pgraft_failover);
 PG_FUNCTION_INFO_V1(pgraft_maintenance);
 PG_FUNCTION_INFO_V1(pgraft_configure_failover);
-PG_FUNCTION_INFO_V1(pgraft_detach);
-
-Datum
-pgraft_get_cluster(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_DATABASE, false, "get the state of the database");
-	return pgraft_return_set(fcinfo, &request, PGRAFT_CLUSTER_COLUMNS);
-}
-
-/* As release 1.1 declared it: without the last columns. */
-Datum
-pgraft_get_failover(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_GET_FAILOVER, false, "get the rules of failover");
-	return pgraft_return_set(fcinfo, &request, FAILOVER_COLUMNS_1_1);
-}
-
-Datum
-pgraft_get_failover_state(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_GET_FAILOVER, false, "get the rules of failover");
-	pgraft_add_bool(&request, true);
-	return pgraft_return_set(fcinfo, &request, FAILOVER_COLUMNS);
-}
-
-Datum
-pgraft_get_database(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_DATABASE_STATUS, false, "get the state of the database");
-	return pgraft_return_set(fcinfo, &request, STATUS_COLUMNS);
-}
-
-Datum
-pgraft_get_failover_history(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_FAILOVER_HISTORY, false, "get the history of the database");
-	request.has_remarks = true;
-	return pgraft_return_set(fcinfo, &request, HISTORY_COLUMNS);
-}
-
-Datum
-pgraft_get_zones(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_ZONES, false, "get the zones");
-	return pgraft_return_set(fcinfo, &request, ZONE_COLUMNS);
-}
-
-Datum
-pgraft_why_needed(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-	text	   *reason;
-
-	/* A null result would mean that the server can be spared. */
-	pgraft_reject_null(fcinfo, 0, "node_id");
-	pgraft_request_init(&request, PGRAFT_REQ_WHY_NEEDED, false, "ask whether a server can be spared");
-	pgraft_add_int32(&request, PG_GETARG_INT32(0));
-	if ((reason = pgraft_call_text(&request)) == NULL)
-		PG_RETURN_NULL();
-	PG_RETURN_TEXT_P(reason);
-}
 
 /* Keeps this session of a primary through a switchover; see sessions.c. */
 static void
@@ -257,13 +171,4 @@ pgraft_configure_failover(PG_FUNCTION_ARGS)
 	is_done = pgraft_call_bool(&request);
 	pgraft_warn_of_rules(fcinfo, 0);
 	PG_RETURN_BOOL(is_done);
-}
-
-Datum
-pgraft_detach(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_DETACH, true, "detach this server");
-	PG_RETURN_BOOL(pgraft_call_bool(&request));
 }

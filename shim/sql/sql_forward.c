@@ -155,3 +155,16 @@ FUNCTION(pgraft_get_nodes, GET_NODES, READS, "get the nodes", ROWS(PGRAFT_NODE_C
 FUNCTION(pgraft_get_endpoint_status, ENDPOINT_STATUS, READS, "get the endpoint's status", ROWS(6))
 FUNCTION(pgraft_get_leadership_changes, HISTORY, READS, "get the leadership changes", ROWS(5))
 FUNCTION(pgraft_test, TEST, READS, "run the self-test", RETURNS(BOOL))
+
+/* The managed database.  pgraft_get_failover() is as release 1.1 declared it, without the last columns. */
+FUNCTION(pgraft_get_cluster, DATABASE, READS, "get the state of the database", ROWS(PGRAFT_CLUSTER_COLUMNS))
+FUNCTION(pgraft_get_database, DATABASE_STATUS, READS, "get the state of the database", ROWS(7))
+FUNCTION(pgraft_get_failover, GET_FAILOVER, READS, "get the rules of failover", ROWS(9))
+FUNCTION(pgraft_get_failover_state, GET_FAILOVER, READS, "get the rules of failover", ROWS(11), TAKES(VALUE(ALWAYS_TRUE)))
+FUNCTION(pgraft_get_failover_history, FAILOVER_HISTORY, READS, "get the history of the database", ROWS(11), .has_remarks = true)
+FUNCTION(pgraft_get_zones, ZONES, READS, "get the zones", ROWS(2))
+FUNCTION(pgraft_detach, DETACH, WRITES, "detach this server", RETURNS(BOOL))
+
+/* A null result means that the server can be spared, so a null argument must not give one. */
+FUNCTION(pgraft_why_needed, WHY_NEEDED, READS, "ask whether a server can be spared", RETURNS(NULLABLE_TEXT),
+		 TAKES(ARG(INT32, node_id)))
