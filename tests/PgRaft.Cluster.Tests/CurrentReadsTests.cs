@@ -191,10 +191,9 @@ public sealed class CurrentReadsTests : ServerTest
         await IsRefusedWithAsync(ahead, primary, reader, "does not follow it");
     }
 
-    // Under a primary of that release, decoding on a standby waits for nothing.
     [Fact]
     [Trait("Category", "slow")]
-    public async Task Another_server_is_not_taken_for_a_primary_of_the_previous_release()
+    public async Task A_server_without_pgraft_is_not_taken_for_the_primary()
     {
         var (primary, standby, _) = await StartAsync();
         await using var other = await TestServer.CreateAsync(9);

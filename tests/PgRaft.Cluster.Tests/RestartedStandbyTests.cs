@@ -7,6 +7,8 @@ namespace PgRaft.Cluster.Tests;
 public sealed class RestartedStandbyTests : ServerTest
 {
     private const string Delay = "recovery_min_apply_delay";
+    private const string Waits = "SELECT EXISTS (SELECT FROM pg_stat_activity "
+        + "WHERE backend_type = 'startup' AND wait_event_type = 'Lock')";
 
     [Fact]
     public async Task A_query_that_holds_up_its_replay_is_cancelled_for_a_failover()
@@ -38,12 +40,12 @@ public sealed class RestartedStandbyTests : ServerTest
         await reader.ExecuteAsync("BEGIN; TABLE second");
         next.Settings[Delay] = "0";
         await next.ReloadAsync();
-        await Poll.UntilAsync("replay waits for the query", () => next.ScalarAsync<bool>(
-            "SELECT EXISTS (SELECT FROM pg_stat_activity "
-                + "WHERE backend_type = 'startup' AND wait_event_type = 'Lock')"));
+        await Poll.UntilAsync("replay waits for the query", () => next.ScalarAsync<bool>(Waits));
         await other.StartAsync();
 
         await (await cluster.PrimaryAsync()).ExecuteAsync("INSERT INTO second VALUES (1)");
+        await Poll.UntilAsync("replay has passed the query", () => next.ScalarAsync<bool>(
+            $"SELECT pg_last_wal_replay_lsn() >= '{end}'"));
         await Assert.ThrowsAnyAsync<Npgsql.NpgsqlException>(() => reader.ExecuteAsync("SELECT 1"));
     }
 }
