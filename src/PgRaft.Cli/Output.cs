@@ -13,6 +13,13 @@ internal sealed class Output(bool isJson)
     private bool _hasOpenLine;
     private long _lastLineMs = Environment.TickCount64;
 
+    /// <summary>How many characters fit a line of the result; a file or a pipe takes any number.
+    /// </summary>
+    public static int Width =>
+        !Console.IsOutputRedirected && Console.WindowWidth is > 0 and var width
+            ? width
+            : int.MaxValue;
+
     public static string Printable(string text) =>
         string.Concat(text.Select(c => char.IsControl(c) && c != '\n' ? ' ' : c));
 

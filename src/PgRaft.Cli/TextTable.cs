@@ -21,6 +21,25 @@ internal static class TextTable
             .Select(line => string.Join("  ", shown.Select(cells => cells[line])).TrimEnd()));
     }
 
+    /// <summary>A text on indented lines, each after a line break, that are at most so wide.
+    /// </summary>
+    public static string Indented(string text, int width)
+    {
+        const string Indent = "   ";
+        List<string> lines = [];
+        foreach (string word in text.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries))
+        {
+            if (lines.Count == 0 || lines[^1].Length + 1 + word.Length > width)
+            {
+                lines.Add(Indent);
+            }
+
+            lines[^1] += $" {word}";
+        }
+
+        return string.Concat(lines.Select(line => $"\n{line}"));
+    }
+
     public static string Size(long bytes) => bytes switch
     {
         < 1L << 10 => $"{bytes} B",

@@ -81,12 +81,32 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             output.Step("Warning", "no leader is heard, so the latest changes may be missing");
         }
 
-        output.Result(changes, TextTable.Of(
-            changes, ("TIME", c => TextTable.Time(c["at"])), ("KIND", c => c["kind"]),
-            ("FROM", c => c["from_node"]), ("TO", c => c["to_node"]),
-            ("NO WRITES", c => $"{(double?)c["pause_seconds"]:0.00 s}"),
-            ("BY", c => c["ordered_by"]), ("CAUSE", c => c["cause"])));
+        output.Result(changes, HistoryText(changes, Output.Width));
         return ExitCode.Done;
+    }
+
+    /// <summary>One line for each change. On a terminal that is too narrow for that, the cause
+    /// follows on lines of its own.</summary>
+    public static string HistoryText(JsonArray changes, int width)
+    {
+        (string, Func<JsonNode, object?>)[] columns =
+        [
+            ("TIME", c => TextTable.Time(c["at"])), ("KIND", c => c["kind"]),
+            ("FROM", c => c["from_node"]), ("TO", c => c["to_node"]),
+            ("NO WRITES", c => (double?)c["pause_seconds"] is { } seconds ? $"{seconds:0.00} s"
+                : c["from_node"] is null ? "" : "unknown"),
+        ];
+        string wide = TextTable.Of(
+            changes, [.. columns, ("BY", c => c["ordered_by"]), ("CAUSE", c => c["cause"])]);
+        if (wide.Split('\n').All(line => line.Length <= width))
+        {
+            return wide;
+        }
+
+        string[] lines = TextTable.Of(changes, columns).Split('\n');
+        var rows = changes.Select((c, i) => lines[i + 1] + TextTable.Indented(
+            $"{c!["cause"]}{(c["ordered_by"] is { } by ? $" (ordered by {by})" : "")}", width));
+        return string.Join('\n', rows.Prepend(lines[0]));
     }
 
     public ExitCode ConnectionUri(string database, bool prefersStandby)
