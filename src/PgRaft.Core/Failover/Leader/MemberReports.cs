@@ -86,9 +86,10 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
     public void NoteLeaving(int nodeId) => _leaving[nodeId] = this[nodeId]?.Report.Token ?? 0;
 
     /// <summary>Whether it was allowed to restart to rejoin, and has not been heard after such a
-    /// restart.</summary>
+    /// restart. A server whose role is outdated reports its token inverted.</summary>
     public bool IsLeaving(int nodeId) =>
-        _leaving.TryGetValue(nodeId, out ulong token) && token == this[nodeId]?.Report.Token;
+        _leaving.TryGetValue(nodeId, out ulong token) && this[nodeId]?.Report.Token is { } last
+        && (last == token || last == ~token);
 
     /// <summary>When a member last kept up with the primary; before, it had no chance.</summary>
     public long FollowedMs(int nodeId) =>
