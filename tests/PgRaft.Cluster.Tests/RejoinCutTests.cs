@@ -1,5 +1,6 @@
 // The postmaster and the program are killed after each file operation of a rewind or a copy
-// (Support/cut_rejoin.c), and the server is only started again.
+// (Support/cut_rejoin.c), and the server is only started again. Or the disk loses its power at each
+// flush, and with it all that was not flushed.
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
@@ -22,6 +23,74 @@ public sealed class RejoinCutTests : ServerTest
     [Trait("Category", "long")]
     public async Task A_cut_after_each_file_operation_ends_with_a_whole_standby(bool isCopy) =>
         Assert.InRange(await SweepAsync(isCopy, oneIn: 1), 80, 600);
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_sample_of_power_failures_ends_with_a_whole_standby() =>
+        Assert.InRange(await SweepFlushesAsync(oneIn: 16), 1, 30);
+
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task A_power_failure_at_each_flush_ends_with_a_whole_standby() =>
+        Assert.InRange(await SweepFlushesAsync(oneIn: 1), 40, 300);
+
+    // Before a flush, another file's flush has made all names durable, but no contents. After one,
+    // nothing else is on the disk. Returns the number of power failures.
+    private async Task<int> SweepFlushesAsync(int oneIn)
+    {
+        var (made, reason) = await LoopDisk.TryCreateAsync(megabytes: 1024, prefersXfs: false);
+        Assert.SkipWhen(made is null, reason);
+        using var disk = made;
+        var cluster = await ManagedCluster.StartAsync(
+            configure: server => server.Settings["fsync"] = server.NodeId == 2 ? "on" : "off",
+            prepare: first => first.ExecuteAsync(
+                "CREATE TABLE t AS SELECT i FROM generate_series(1, 1000) i"),
+            placeOf: id => ServerPlace.Loopback with { Volume = id == 2 ? disk.Path : null });
+        Keep(cluster.Servers);
+        var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
+        string seen = await TestRun.NewDirectoryAsync("seen");
+        await standby.StopAsync();
+        await disk.FlushAsync();
+        standby.BinDirectory = await CuttingAsync(seen, oneIn, "CUT_FLUSHES=1");
+        await standby.StartAsync();
+        HashSet<string> cuts = [];
+        for (int round = 1, before = -1; cuts.Count > before; round++)
+        {
+            (before, int mark) = (cuts.Count, standby.Log().Length);
+            await cluster.FollowedAsync(primary, TimeSpan.FromMinutes(1));
+            await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+            await Poll.UntilAsync(
+                "it begins", () => standby.Log()[mark..].Contains(Begun, StringComparison.Ordinal),
+                TimeSpan.FromMinutes(1));
+            await primary.ExecuteAsync($"INSERT INTO t VALUES ({-round})");
+            await StartUntilAsync(standby, $"{1000 + round} {-round}", async () =>
+            {
+                string[] fresh = [.. Directory.GetDirectories(seen).Where(cuts.Add)];
+                Assert.True(fresh is [_], $"the server has ended by itself\n{standby.LogTail()}");
+                await CutPowerAsync(disk, fresh[0].Contains("before", StringComparison.Ordinal));
+            });
+        }
+
+        Note($"{cuts.Count} cuts:\n{string.Join('\n', cuts.Select(Path.GetFileName).Order())}");
+        await standby.StopAsync();
+        return cuts.Count;
+    }
+
+    private static async Task CutPowerAsync(LoopDisk disk, bool commitsJournal)
+    {
+        // Until it is reaped, a new postmaster would take the killed one for running.
+        string killed = File.ReadLines($"{disk.Path}/data/postmaster.pid").First();
+        await Poll.UntilAsync("the postmaster is gone", () => !Directory.Exists($"/proc/{killed}"));
+        if (commitsJournal)
+        {
+            using var other = File.OpenHandle(
+                $"{disk.Path}/{Guid.NewGuid()}", FileMode.CreateNew, FileAccess.Write);
+            RandomAccess.FlushToDisk(other);
+        }
+
+        disk.ShutDown();
+        await disk.RemountAsync();
+    }
 
     // A rewind that is cut short goes on as a copy, so it takes one for each of its operations.
     // Returns the number of cuts.
@@ -59,12 +128,14 @@ public sealed class RejoinCutTests : ServerTest
         return cuts;
     }
 
-    private static Task<string> StartUntilAsync(TestServer standby, string rows) => Poll.UntilAsync(
+    private static Task<string> StartUntilAsync(
+        TestServer standby, string rows, Func<Task>? beforeStart = null) => Poll.UntilAsync(
         "it has the primary's rows",
         async () =>
         {
             if (ServerProcesses.ServersBelow(Path.GetDirectoryName(standby.DataDirectory)!) is [])
             {
+                await (beforeStart?.Invoke() ?? Task.CompletedTask);
                 await standby.TryLaunchAsync();
             }
 
@@ -83,7 +154,7 @@ public sealed class RejoinCutTests : ServerTest
     }
 
     // A directory with a pg_ctl that starts its server with the library.
-    private static async Task<string> CuttingAsync(string seen, int oneIn)
+    private static async Task<string> CuttingAsync(string seen, int oneIn, string more = "")
     {
         string directory = await TestRun.NewDirectoryAsync("cut");
         string seed = Environment.GetEnvironmentVariable("PGRAFT_CUT_SEED") ?? "1";
@@ -94,7 +165,7 @@ public sealed class RejoinCutTests : ServerTest
             $"{directory}/pg_ctl",
             $"""
             #!/bin/sh
-            export CUT_SEEN='{seen}' CUT_ONE_IN={oneIn} CUT_SEED={seed}
+            export CUT_SEEN='{seen}' CUT_ONE_IN={oneIn} CUT_SEED={seed} {more}
             LD_PRELOAD='{directory}/cut.so' exec '{TestRun.BinDirectory}/pg_ctl' "$@"
 
             """);

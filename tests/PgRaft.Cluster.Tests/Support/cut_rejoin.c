@@ -6,6 +6,9 @@
  * It does so once for each operation, path and stage; CUT_SEEN is a directory that remembers
  * them.  Numbers in a path do not count, nor what lies deep in a tree that is removed or
  * given its modes.  With CUT_ONE_IN and CUT_SEED it takes a sample.
+ *
+ * With CUT_FLUSHES it kills them before and after each flush instead, and the test then takes
+ * the disk's power away.  Flushes are told apart by their order within a stage.
  */
 #define _GNU_SOURCE
 #include <ctype.h>
@@ -51,19 +54,27 @@ append_path(char *key, const char *path, int depth)
 	*end = '\0';
 }
 
+static void
+read_stage(char stage[20])
+{
+	FILE	   *file = fopen(task, "r");
+
+	strcpy(stage, "none");
+	if (file != NULL && (fscanf(file, "%19s", stage) != 1 || fclose(file) != 0))
+		abort();
+}
+
 static int
 cut(int result, const char *operation, const char *path, int depth)
 {
-	char		stage[20] = "none";
+	char		stage[20];
 	char		key[1000];
 	char		mark[2000];
 	unsigned	hash;
-	FILE	   *file;
 
-	if (result < 0 || task[0] == '\0')
+	if (result < 0 || task[0] == '\0' || (getenv("CUT_FLUSHES") != NULL) != (strstr(operation, "flush") != NULL))
 		return result;
-	if ((file = fopen(task, "r")) != NULL && (fscanf(file, "%19s", stage) != 1 || fclose(file) != 0))
-		abort();
+	read_stage(stage);
 	snprintf(key, sizeof(key), "%s%s %s ", stage, access("pgraft.aside", F_OK) == 0 ? "+aside" : "", operation);
 	append_path(key, path, depth);
 	hash = atoi(getenv("CUT_SEED"));
@@ -76,6 +87,45 @@ cut(int result, const char *operation, const char *path, int depth)
 		raise(SIGKILL);
 	}
 	return result;
+}
+
+static int
+cut_flush(int (*flush) (int), int fd)
+{
+	static char last_stage[20];
+	static int	count;
+	char		stage[20];
+	char		name[40];
+	char		path[500] = "";
+
+	snprintf(name, sizeof(name), "/proc/self/fd/%d", fd);
+	if (task[0] == '\0' || readlink(name, path, sizeof(path) - 1) < 0)
+		return flush(fd);
+	read_stage(stage);
+	count = strcmp(stage, last_stage) == 0 ? count + 1 : 1;
+	strcpy(last_stage, stage);
+	snprintf(name, sizeof(name), "flush %02d before", count);
+	cut(0, name, path, ALL);
+	snprintf(name, sizeof(name), "flush %02d after", count);
+	return cut(flush(fd), name, path, ALL);
+}
+
+int
+fsync(int fd)
+{
+	return cut_flush(REAL(fsync), fd);
+}
+
+int
+syncfs(int fd)
+{
+	return cut_flush(REAL(syncfs), fd);
+}
+
+int
+link(const char *from, const char *to)
+{
+	return cut(REAL(link) (from, to), "link", to, ALL);
 }
 
 int
