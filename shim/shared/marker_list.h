@@ -42,7 +42,7 @@ PGRAFT_MARKER(USED_TARGET, PGDATA, "pgraft.used_target", "postmaster, worker", "
 PGRAFT_MARKER(REJOIN, DATA_DIR, "rejoin", "worker, program", "postmaster, program", "while the server is being made a standby")
 PGRAFT_MARKER(NEXT_RECORD, DATA_DIR, "database.next", "core", "postmaster, program", "as long as `rejoin`")
 PGRAFT_MARKER(REJOIN_FAILED, DATA_DIR, "rejoin.failed", "postmaster", "worker", "from a task that was given up until one succeeds")
-PGRAFT_MARKER(REJOIN_LOCK, DATA_DIR, "rejoin.lock", "postmaster", "postmaster", "from the first task or trial start on")
+PGRAFT_MARKER(REJOIN_LOCK, DATA_DIR, "rejoin.lock", "postmaster, program", "postmaster, the command `pgraft`", "from the first task or trial start on")
 PGRAFT_MARKER(REJOIN_LOG, DATA_DIR, "rejoin.log", "postmaster", "the administrator", "once a postmaster with `logging_collector` was replaced")
 PGRAFT_MARKER(EXCHANGE, PGDATA, "pgraft.exchange", "program", "program", "while new data takes the place of the old")
 PGRAFT_MARKER(REWIND_GUARD, PGDATA, "pgraft_refuses_pg_rewind", "worker", "`pg_rewind`", "from the first start of the worker on")
