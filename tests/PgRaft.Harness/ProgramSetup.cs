@@ -84,7 +84,7 @@ internal sealed partial class ProgramSetup
                 .. options,
             ]);
         server.FindPostmaster();
-        bool differs = TakeMemberSettings(server, wanted, _ofFirst);
+        bool differs = TakeMemberSettings(server, wanted, _ofFirst) | RestoreMainFile(server);
         if (server.Settings["pgraft.node_id"].Trim('\'') != Number(nodeId))
         {
             throw new InvalidOperationException($"Node {nodeId} has joined with another id.");
@@ -164,6 +164,16 @@ internal sealed partial class ProgramSetup
             server.MemberSettings.Add(name);
         }
 
+        return differs;
+    }
+
+    // A join puts most of the first server's settings there. Returns whether it has put any.
+    private bool RestoreMainFile(TestServer server)
+    {
+        string file = Path.Combine(server.DataDirectory, "postgresql.conf");
+        string copied = File.ReadAllText(Path.Combine(_first.DataDirectory, "postgresql.conf"));
+        bool differs = File.ReadAllText(file) != copied;
+        File.WriteAllText(file, copied);
         return differs;
     }
 
