@@ -9,7 +9,7 @@ internal sealed record Tool(string Name, params string[] Arguments)
 {
     public string? Path { get; init; }
 
-    /// <summary>NAME=VALUE, in addition to the caller's.</summary>
+    /// <summary>NAME=VALUE, in addition to the caller's; a NAME alone is removed.</summary>
     public string[] Environment { get; init; } = [];
 
     /// <summary>The text of a service file of libpq.</summary>

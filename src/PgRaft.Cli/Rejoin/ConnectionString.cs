@@ -1,28 +1,17 @@
 // Takes a connection string of libpq apart, for programs that connect to one of its servers.
 //
 // Every user of the host can read a program's arguments, so secrets go another way: the password in
-// the environment, and those for which libpq has no variable in a service file in memory. The owner
-// of the database "postgres" can give its sessions settings, so those that matter are in the
-// connection's options, which come first. JIT is off: it delays pg_rewind's list of files, and
-// fails under systemd's MemoryDenyWriteExecute.
+// the environment, and those for which libpq has no variable in a service file in memory.
 // Threading: immutable. Failure: FormatException, which does not quote the string.
-using System.Text;
+using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
+using PgRaft.Server.Database;
 
 namespace PgRaft.Cli.Rejoin;
 
 internal sealed class ConnectionString
 {
-    private const string Blanks = " \t\r\n\f\v";
     private const string Service = "pgraft";
-
-    private const string OwnOptions =
-        "-c search_path=pg_catalog,pg_temp -c role=none -c local_preload_libraries= "
-        + @"-c default_transaction_isolation=read\ committed -c statement_timeout=0 "
-        + "-c lock_timeout=0 -c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0 "
-        + "-c jit=off";
-
-    private const int FirstWithTransactionTimeout = 17;
 
     private static readonly string[] Secrets =
         ["sslpassword", "oauth_client_secret", "scram_client_key", "scram_server_key"];
@@ -32,15 +21,10 @@ internal sealed class ConnectionString
     /// <summary>Of two values the later counts.</summary>
     public ConnectionString(string text)
     {
-        var rest = text.AsSpan().TrimStart(Blanks);
-        while (!rest.IsEmpty)
+        foreach (var (name, value) in ConnInfoText.Parse(text) ?? throw new FormatException(
+            "pgraft.replication_conninfo is not a list of keyword=value"))
         {
-            int end = rest.IndexOfAny($"={Blanks}");
-            string name = rest[..Math.Max(end, 0)].ToString();
-            rest = rest[name.Length..].TrimStart(Blanks);
-            rest = rest is ['=', .. var value] ? value.TrimStart(Blanks) : throw Malformed();
-            _values[name] = ReadValue(ref rest);
-            rest = rest.TrimStart(Blanks);
+            _values[name] = value;
         }
 
         if (_values.ContainsKey("service") && Secrets.Any(_values.ContainsKey))
@@ -59,64 +43,60 @@ internal sealed class ConnectionString
         $"{text} "
             + Pair("options", $"{new ConnectionString(text).ValueOf("options")} -c {option}");
 
+    // A certificate that is to be verified needs its authority, wherever that is.
+    private bool IsSelfContained => ValueOf("user") == ReplicationLogin.Role
+        && !ValueOf("sslmode").StartsWith("verify-", StringComparison.Ordinal);
+
     /// <summary>Without secrets.</summary>
     public string To(string host, string port, int major)
     {
-        string options = $"{ValueOf("options")} {OwnOptions}"
-            + (major >= FirstWithTransactionTimeout ? " -c transaction_timeout=0" : "");
+        string options = $"{ValueOf("options")} {OwnConnections.Options}"
+            + (major >= OwnConnections.FirstWithTransactionTimeout
+                ? " -c transaction_timeout=0"
+                : "");
         var plain = _values
             .Where(v => v.Key is not ("password" or "host" or "port" or "options")
                 && !Secrets.Contains(v.Key))
             .Concat([new("host", host), new("port", port), new("options", options)]);
 
+        // PGPASSWORD would come before the password file, also in a clone command.
+        string defaults = (IsSelfContained ? $"{OwnConnections.NoHomeFiles} " : "")
+            + (_values.ContainsKey("passfile") && !_values.ContainsKey("password")
+                ? "password='' "
+                : "");
+
         // Paths are bytes. And default_transaction_read_only does not make a primary a standby.
-        return string.Concat(plain.Select(v => $"{Pair(v.Key, v.Value)} "))
+        return defaults
+            + string.Concat(plain.Select(v => $"{Pair(v.Key, v.Value)} "))
             + "client_encoding=SQL_ASCII target_session_attrs=primary";
     }
 
+    /// <summary>With the environment in which it connects.</summary>
     public Tool WithSecrets(Tool tool)
     {
         string lines = string.Concat(
             Secrets.Where(_values.ContainsKey).Select(name => $"{name}={_values[name]}\n"));
         string[] password =
             _values.TryGetValue("password", out string? text) ? [$"PGPASSWORD={text}"] : [];
-        return lines == ""
-            ? tool with { Environment = [.. tool.Environment, .. password] }
-            : tool with
-            {
-                Environment = [.. tool.Environment, .. password, $"PGSERVICE={Service}"],
-                Service = $"[{Service}]\n{lines}",
-            };
+        string[] own = lines == "" ? password : [.. password, $"PGSERVICE={Service}"];
+        return tool with
+        {
+            // The administrator's own command keeps its whole environment.
+            Environment = [.. tool.Environment, .. own, .. tool.Path is null ? Hidden(own) : []],
+            Service = lines == "" ? null : $"[{Service}]\n{lines}",
+        };
     }
 
     private static string Pair(string name, string value) =>
-        $"{name}='{value.Replace(@"\", @"\\").Replace("'", @"\'")}'";
+        $"{name}={ConnInfoText.Quoted(value)}";
 
-    private static FormatException Malformed() =>
-        new("pgraft.replication_conninfo is not a list of keyword=value");
-
-    // As libpq does.
-    private static string ReadValue(ref ReadOnlySpan<char> rest)
-    {
-        bool isQuoted = rest is ['\'', ..];
-        var value = new StringBuilder();
-        for (int at = isQuoted ? 1 : 0; at < rest.Length; at++)
-        {
-            if (isQuoted ? rest[at] == '\'' : Blanks.Contains(rest[at]))
-            {
-                rest = rest[(at + 1)..];
-                return value.ToString();
-            }
-
-            if (rest[at] != '\\' || ++at < rest.Length)
-            {
-                value.Append(rest[at]);
-            }
-        }
-
-        rest = [];
-        return isQuoted ? throw Malformed() : value.ToString();
-    }
+    // The names alone, which removes them. PGSERVICE also stands for its file.
+    private IEnumerable<string> Hidden(string[] own) =>
+        Environment.GetEnvironmentVariables().Keys.Cast<string>()
+            .Where(name => name is "PGRAFT_CLONE_COMMAND"
+                || OwnConnections.IsAmong(OwnConnections.ForeignVariables, name)
+                || (IsSelfContained && OwnConnections.IsAmong(OwnConnections.LoginVariables, name)))
+            .Where(name => !OwnConnections.IsAmong([.. own.Select(v => v.Split('=')[0])], name));
 
     private string ValueOf(string name) => _values.GetValueOrDefault(name, "");
 }

@@ -121,8 +121,8 @@ internal sealed class TaskRunner(string binDirectory, TaskProgress progress) : I
     {
         string path = tool.Path ?? $"{binDirectory}/{tool.Name}";
         nint[] arguments = Allocate([path, .. tool.Arguments]);
-        nint[] environment =
-            Allocate(tool.Environment.Concat(_environment).DistinctBy(v => v.Split('=')[0]));
+        nint[] environment = Allocate(tool.Environment.Concat(_environment)
+            .DistinctBy(v => v.Split('=')[0]).Where(v => v.Contains('=')));
         var (actions, attributes) = (new ulong[OpaqueWords], new ulong[OpaqueWords]);
 
         // .NET ignores SIGPIPE. The mask of new attributes is empty.
