@@ -3,6 +3,7 @@
 // The old data stays until the copy is complete, checked and in place; also what a rewind that
 // failed has left of it.
 // Threading: one thread. Failure: IOException, to be tried again; the unfinished copy is removed.
+using System.Globalization;
 using PgRaft.Cli.Host;
 using static PgRaft.Cli.Rejoin.Exchange;
 
@@ -13,9 +14,28 @@ internal sealed class Clone(TaskSettings settings, Places places)
     // A copy with it has every acknowledged commit, and does not count as restored (restored.c).
     private const string OwnLabel = "pgraft rejoin";
 
+    /// <summary>A copy that cannot fit would fill the disk first, which may be the member's too.
+    /// A file system that compresses may need less than the size of the files.</summary>
+    public static void RequireRoom(Source source, string directory)
+    {
+        // Every role may measure the tablespace of its own database.
+        string[] size = source.Query(
+            "SELECT pg_tablespace_size(t.oid) FROM pg_tablespace t JOIN pg_database d "
+            + "ON dattablespace = t.oid WHERE spcname = 'pg_default' AND datname = 'postgres'");
+        var drive = new DriveInfo(directory);
+        if (long.TryParse(size.FirstOrDefault(), CultureInfo.InvariantCulture, out long needed)
+            && needed > drive.AvailableFreeSpace && drive.DriveFormat is not ("zfs" or "btrfs"))
+        {
+            throw new IOException(
+                $"the database has {TextTable.Size(needed)}, and "
+                + $"{TextTable.Size(drive.AvailableFreeSpace)} are free beside the old data");
+        }
+    }
+
     public void Run(Source source)
     {
         MakeRoom();
+        RequireRoom(source, ".");
         var command =
             settings.CloneCommand.Trim() == "" ? null : new CloneCommand(settings.CloneCommand);
         new CopyMaker(places, Copy, command, ServerLog.Write)

@@ -45,8 +45,17 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         new Secrets(Server).Create(Membership.Member);
         if (!Configuration.IsInstalled)
         {
-            Configuration.Install(
-                Configuration.TextOf(Plan.Settings(Membership)), Membership.Rules, Output);
+            var settings = Plan.Settings(Membership);
+
+            // The standbys of a cluster that is adopted need the limits that it has.
+            if (Progress.Verb == Verb)
+            {
+                Control.Start();
+                using var session = Plan.Open();
+                Reserves.AddTo(settings, session, Output);
+            }
+
+            Configuration.Install(Configuration.TextOf(settings), Membership.Rules, Output);
         }
     }
 
