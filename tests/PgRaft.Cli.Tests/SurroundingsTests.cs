@@ -82,7 +82,7 @@ public sealed partial class SurroundingsTests : ProgramTest
                 "env", .. surroundings, $"{TestRun.BinDirectory}/pg_ctl", "start", "-s",
                 "-D", second.Data, "-l", $"{second.Root}/log",
             ]);
-        await first.AwaitHealthyAsync();
+        await first.AwaitAsync(6, "standby  sync", "status");
 
         // The standby's current reads and its check of the primary both need a connection there.
         await FillAsync(first);
