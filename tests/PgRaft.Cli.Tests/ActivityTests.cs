@@ -6,11 +6,14 @@ public sealed class ActivityTests : ProgramTest
 {
     // The rewind cannot move a directory that is closed for writing, and keeps trying.
     [Fact]
-    public async Task A_server_that_is_being_rewound_says_so_on_its_host()
+    public async Task An_unfinished_join_and_a_rewind_are_shown_on_their_host()
     {
         var (first, invitation) = await NewClusterAsync();
         await JoinAsync(invitation);
-        var third = await JoinAsync(invitation);
+        var third = await NewSiteAsync();
+        await third.CutAsync("setup.jsonCopying", third.Join(invitation));
+        await third.ExpectAsync(4, "\"pgraft join\" has not finished on this host", "status");
+        await third.ExpectAsync(0, "has joined", third.Join(invitation));
         await first.AwaitHealthyAsync();
         await Command.RunAsync("chmod", "u-w", $"{third.Data}/pg_serial");
 
@@ -23,6 +26,7 @@ public sealed class ActivityTests : ProgramTest
         await Command.RunAsync("chmod", "u+w", $"{third.Data}/pg_serial");
         await third.PgCtlAsync("start", "--no-wait");
         await third.AwaitHealthyAsync();
-        Assert.Null((await third.JsonAsync("status"))["activity"]);
+        var status = await third.JsonAsync("status");
+        Assert.Equal((null, null), (status["activity"], status["unfinished"]));
     }
 }

@@ -2,6 +2,7 @@
 // unknown, and what a member says of itself is shown as that.
 // Threading: one thread. Failure: none; the exit code tells the state.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Setup;
 
 namespace PgRaft.Cli.Cluster;
 
@@ -64,8 +65,24 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         }
 
         status["activity"] = cluster.Activity?.Text;
+        status["unfinished"] = FindUnfinished();
         status["problems"] = new JsonArray([.. problems.Select(p => JsonValue.Create(p))]);
         return status;
+    }
+
+    private string? FindUnfinished()
+    {
+        try
+        {
+            return Journal.Read(cluster.Server)?.Progress is { IsDone: false } progress
+                ? $"\"pgraft {progress.Verb}\" has not finished on this host. Unless it is still "
+                    + "running, run it again, or take it back with \"pgraft undo\"."
+                : null;
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            return $"Whether a command is unfinished on this host is unknown: {e.Message}";
+        }
     }
 
     private static string TextOf(JsonObject status)
@@ -92,6 +109,11 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         if (status["problems"] is JsonArray { Count: > 0 } problems)
         {
             lines.AddRange(["", .. problems.Select(problem => $"No answer from {problem}")]);
+        }
+
+        if ((string?)status["unfinished"] is { } unfinished)
+        {
+            lines.AddRange(["", unfinished]);
         }
 
         return string.Join('\n', lines);

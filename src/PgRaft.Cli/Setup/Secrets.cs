@@ -102,7 +102,7 @@ internal sealed class Secrets(LocalServer server)
 
     private void Keep(string name, Func<string> make)
     {
-        if (!File.Exists(PathOf(name)))
+        if (!Files.Exists(PathOf(name)))
         {
             Files.Write(PathOf(name), make());
         }

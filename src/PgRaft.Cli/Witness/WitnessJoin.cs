@@ -28,7 +28,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
             Login = ReplicationLogin.Parse(enrollment.Passfile),
         };
         using var primary = Wait.Get(output, options.StallLimit, cluster.OpenPrimary);
-        var member = File.Exists(_settings.OwnFile)
+        var member = Files.Exists(_settings.OwnFile)
             ? Resume()
             : Begin(contact, enrollment, primary);
         string log = _service.IsRunning
@@ -54,7 +54,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
     private void RequireOwnDirectory(Enrollment enrollment)
     {
         bool isBegun = Files.Read($"{witness.Home}/{Secrets.Secret}") == enrollment.Secret
-            && !File.Exists(witness.PasswordFile);
+            && !Files.Exists(witness.PasswordFile);
         if (!isBegun && Files.List(witness.Home).Any(
                 path => Path.GetFileName(path) is not ("lock" or "secret.pgraft-new")))
         {
@@ -91,7 +91,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         Secrets.Check(member, enrollment);
         JoinPlan.RequireNewPlace(primary, member);
         member = member with { NodeId = Admission.ReserveNodeId(primary, 0) };
-        File.Delete($"{witness.Home}/{Secrets.Certificate}");
+        Files.Delete($"{witness.Home}/{Secrets.Certificate}");
         new Secrets(witness).Take(enrollment, member);
         string[] shared =
             enrollment.Settings.GetValueOrDefault("pgraft.shared_settings", "").Split(", ");

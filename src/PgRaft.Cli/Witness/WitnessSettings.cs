@@ -25,7 +25,7 @@ internal sealed class WitnessSettings(LocalServer witness)
         || setting is "pgraft.snapshot_interval" or "pgraft.max_log_entries" or "pgraft.batch_size"
             or "pgraft.max_batch_delay" or "pgraft.compaction_threshold" or "pgraft.max_value_size";
 
-    public Dictionary<string, string> ReadOwn() => File.Exists(OwnFile)
+    public Dictionary<string, string> ReadOwn() => Files.Exists(OwnFile)
         ? ConfigText.Parse(File.ReadAllText(OwnFile), OwnFile)
         : throw new CommandException(
             ExitCode.Failed, $"there is no \"{OwnFile}\"",
