@@ -66,3 +66,9 @@ unpack_packages()
     rm -rf -- "$work"
     return "$status"
 }
+
+# The settings that make apt reach this machine's mirrors, for a Debian that tests make.
+mirror_options()
+{
+    apt-config dump | grep -E '^Acquire::(Check-|[a-z]+::(Proxy|Verify|Ca))' || :
+}

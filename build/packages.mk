@@ -1,6 +1,6 @@
 # Targets for those who package pgraft; the Makefile includes this file.
 
-.PHONY: deb rpm dist installcheck
+.PHONY: deb rpm dist installcheck test-hosts
 
 deb: core program ## Debian packages below artifacts/deb, one for each installed PostgreSQL
 	@$(TOP)/build/package-deb.sh$(GIVE_BACK)
@@ -13,3 +13,6 @@ dist: ## source archive below artifacts/, as PGXN takes it
 
 installcheck: check-headers ## test the SQL of the installed pgraft, on a server of its own
 	@$(TOP)/build/package-installcheck.sh$(GIVE_BACK)
+
+test-hosts: core program ## the package on Debian 12 and 13 hosts with systemd, as root (RELEASES=trixie; UPTIME=600)
+	@$(TOP)/tests/hosts/run.sh $(RELEASES)$(GIVE_BACK)

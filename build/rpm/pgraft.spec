@@ -34,6 +34,13 @@ install -D -m 755 -t '%{buildroot}%{home}/bin' pgraft
 install -D -m 644 -t '%{buildroot}%{home}/share/extension' extension/*
 install -D -m 644 -t '%{buildroot}/usr/share/licenses/%{name}' licenses/*
 
+# The argument is 0 at a removal, and 1 at an upgrade.
+%preun
+if [ "$1" = 0 ]; then
+  grep -rlsE --include='*.conf' '^[[:space:]]*shared_preload_libraries[^#]*pgraft' /var/lib/pgsql/%{pgraft_major} |
+    sed 's/.*/WARNING: PostgreSQL will not start again, because & loads pgraft./' >&2
+fi
+
 %files
 %{home}/bin/pgraft
 %{home}/lib/*.so

@@ -42,12 +42,6 @@ mirrors()
         'Created-By: Packages' 'Origin: Debian' | sort -u
 }
 
-# The settings that make apt reach them.
-mirror_options()
-{
-    apt-config dump | grep -E '^Acquire::(Check-|[a-z]+::(Proxy|Verify|Ca))' || :
-}
-
 make_clean_debian()
 {
     local codename
@@ -119,7 +113,7 @@ test_rpm()
         esac
     done < <(find files -type f)
     [ -x "$home/lib/pgraft_core.so" ] || die "there is no core library"
-    rpm --root "$root" --erase "pgraft_$MAJOR"
+    rpm --root "$root" --erase --noscripts "pgraft_$MAJOR"
     [ -z "$(find "$root/usr" -type f)" ] || die "files are left after the removal"
 }
 

@@ -1,0 +1,63 @@
+# shellcheck shell=bash disable=SC2154
+# The root file system of a Debian release with PostgreSQL, and pgraft's package for it.  Sourced by
+# run.sh, which sets CODENAME, MAJOR, IMAGE and WORK.  Both come from this machine's mirror of Debian.
+
+# The line of a sources.list for the release.
+image_source()
+{
+    local mirror
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | head -n 1)
+    [ -n "$mirror" ] || die "apt knows no mirror of Debian; run apt-get update"
+    printf 'deb %s %s main\n' "$mirror" "$CODENAME"
+}
+
+make_image()
+{
+    local unit new=$IMAGE.new
+    [ ! -d "$IMAGE" ] || return 0
+    say "hosts: making Debian $CODENAME with PostgreSQL $MAJOR, kept in $IMAGE"
+    rm -rf -- "$new"
+    mkdir -p "$(dirname "$IMAGE")"
+    mirror_options >"$WORK/apt.conf"
+    image_source | unshare --mount mmdebstrap --quiet --mode=root --variant=apt --aptopt="$WORK/apt.conf" \
+        --dpkgopt=force-unsafe-io --include="systemd-sysv,dbus,sudo,procps,iproute2,postgresql-$MAJOR" \
+        "$CODENAME" "$new" - >&2
+
+    # Each host makes its own database.  Nothing may call out, or set what hosts share with the machine.
+    rm -rf -- "$new"/{etc,var/lib}/postgresql/"$MAJOR" "$new"/var/log/postgresql/*
+    : >"$new/etc/machine-id"
+    : >"$new/etc/resolv.conf"
+    for unit in apt-daily{,-upgrade}.timer fstrim.timer e2scrub_all.timer e2scrub_reap.service \
+        systemd-{timesyncd,sysctl,binfmt}.service; do
+        ln -sf /dev/null "$new/etc/systemd/system/$unit"
+    done
+    mv -- "$new" "$IMAGE"
+}
+
+# Prints the package's path.  For another release than this machine's, the project's own script builds
+# it in a copy of the image, which keeps the tools for the next time.  The core and the program are
+# this tree's.
+make_package()
+{
+    local builder=$IMAGE.builder
+    if [ "$CODENAME" = "$(. /etc/os-release && printf '%s\n' "$VERSION_CODENAME")" ]; then
+        PG_SUPPORTED_VERSIONS=$MAJOR "$PGRAFT_ROOT/build/package-deb.sh"
+        return
+    fi
+    mkdir -p "$builder"/{disk,work,root}
+    # shellcheck disable=SC2016
+    unshare --mount bash -ec '
+        root=$1/root
+        mount -t overlay overlay -o "lowerdir=$2,upperdir=$1/disk,workdir=$1/work" "$root"
+        mount --rbind /dev "$root/dev"
+        mount -t proc proc "$root/proc"
+        cp /etc/resolv.conf /etc/hosts "$root/etc/"
+        printf "#!/bin/sh\nexit 101\n" | install /dev/stdin "$root/usr/sbin/policy-rc.d"
+        rm -rf "$root/pgraft"
+        mkdir -p "$root/pgraft/artifacts"
+        tar -C "$3" -c --exclude=./artifacts --exclude=./.git --exclude=bin --exclude=obj . | tar -C "$root/pgraft" -x
+        cp -R "$3"/artifacts/{core,program} "$root/pgraft/artifacts/"
+        chroot "$root" env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 DEB_BUILD_OPTIONS=nocheck /pgraft/build/package-deb.sh
+        ' builder "$builder" "$IMAGE" "$PGRAFT_ROOT" >&2
+    printf '%s\n' "$builder/disk/pgraft/artifacts/deb/postgresql-$MAJOR-pgraft"_*.deb
+}

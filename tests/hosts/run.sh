@@ -1,0 +1,109 @@
+#!/usr/bin/env bash
+# Installs the built package on Debian hosts with systemd as process 1, and runs the commands of the
+# README and the manual there, as an administrator would.
+#
+#   tests/hosts/run.sh [bookworm] [trixie]       (default: both; Debian 12 and 13)
+#
+# The steps in steps.sh are the life of one cluster, so a step that fails ends its release's run.
+# UPTIME=600 lets the hosts run for so many seconds before pgraft is set up; without it they run until
+# autovacuum has been there.  KEEP=1 leaves the hosts of a failed run up until Enter is pressed.
+# Images are kept below PGRAFT_HOSTS_CACHE (default artifacts/hosts).  Needs root, and the built
+# core and program.  The last line is `N passed, N failed, N skipped`.
+
+. "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
+. "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/tests/hosts/images.sh"
+. "$PGRAFT_ROOT/tests/hosts/hosts.sh"
+. "$PGRAFT_ROOT/tests/hosts/steps.sh"
+
+readonly CACHE=${PGRAFT_HOSTS_CACHE:-$PGRAFT_ROOT/artifacts/hosts}
+declare -rA MAJOR_OF=([bookworm]=15 [trixie]=17)
+unset MAKEFLAGS MAKELEVEL MFLAGS DESTDIR
+
+install_missing_tools()
+{
+    local -a missing=()
+    command -v mmdebstrap >/dev/null || missing+=(mmdebstrap)
+    command -v systemd-nspawn >/dev/null || missing+=(systemd-container)
+    command -v ip >/dev/null || missing+=(iproute2)
+    command -v pgrep >/dev/null || missing+=(procps)
+    apt-cache show bash >/dev/null 2>&1 && [ ${#missing[@]} -eq 0 ] && return
+    update_lists
+    install_packages debian-archive-keyring "${missing[@]}"
+}
+
+show_hosts()
+{
+    local home
+    for home in "$WORK"/[0-9]; do
+        [ -d "$home" ] || continue
+        printf -- '--- host %s\n' "${home##*/}"
+        tail -q -n 20 "$home"/disk/var/log/postgresql/*.log 2>/dev/null || :
+    done
+}
+
+# Each step has a shell of its own, which ends at its first error.
+run_step()
+{
+    local began=$SECONDS status=0
+    set +e
+    (set -e && "step_$1") >"$WORK/step.log" 2>&1
+    status=$?
+    set -e
+    if [ "$status" -eq 0 ]; then
+        passed+=1
+        printf 'ok      %s: %s (%d s)\n' "$CODENAME" "$1" $((SECONDS - began))
+        [ -z "${VERBOSE:-}" ] || cat "$WORK/step.log"
+        return
+    fi
+    failed+=1 has_failed=yes
+    printf 'FAILED  %s: %s\n' "$CODENAME" "$1"
+    tail -n 60 "$WORK/step.log"
+    show_hosts
+    [ -z "${KEEP:-}" ] || read -rp "The hosts are in $WORK. Enter removes them. " || :
+}
+
+run_release()
+{
+    local step has_failed=
+    CODENAME=$1 MAJOR=${MAJOR_OF[$1]:-} IMAGE=$CACHE/$1
+    [ -n "$MAJOR" ] || die "there is no release $1, only: ${!MAJOR_OF[*]}"
+    make_image
+    PACKAGE=${PGRAFT_PACKAGE:-$(make_package)}
+    for step in "${STEPS[@]}"; do
+        if [ -n "$has_failed" ]; then
+            skipped+=1
+        else
+            run_step "$step"
+        fi
+    done
+    hosts_destroy
+}
+
+finish()
+{
+    hosts_destroy
+    rm -rf -- "$WORK"
+}
+
+main()
+{
+    local codename
+    local -i passed=0 failed=0 skipped=0
+    [ $# -gt 0 ] || set -- bookworm trixie
+    if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
+        say "hosts: only root can do this, and only on Debian"
+        printf '0 passed, 0 failed, %d skipped\n' $(($# * ${#STEPS[@]}))
+        return
+    fi
+    WORK=$(mktemp -d /var/tmp/pgraft-hosts.XXXXXX)
+    trap finish EXIT
+    install_missing_tools
+    for codename in "$@"; do
+        run_release "$codename"
+    done
+    printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
+    [ "$failed" -eq 0 ] && [ "$passed" -gt 0 ]
+}
+
+main "$@"
