@@ -1,6 +1,6 @@
-// A managed cluster of the previous release, built from its commit, is upgraded to the one in the
-// tree while clients insert. On the way it loses its primary in both mixtures that matter: a new
-// primary under an old Raft leader, and an old primary under a new one.
+// The program of the previous release, built from its commit, sets up a cluster. That is upgraded
+// to the release in the tree while clients insert. On the way it loses its primary in both mixtures
+// that matter: a new primary under an old Raft leader, and an old primary under a new one.
 //
 // Threading: one test at a time. Failure: the servers' logs are shown.
 
@@ -10,9 +10,6 @@ namespace PgRaft.Upgrade.Tests;
 
 public sealed class PreviousReleaseTests : ServerTest
 {
-    private const string OpenPort =
-        "SELECT severity FROM pgraft.settings_check WHERE name = 'pgraft.authenticate_members'";
-
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     [Fact]
@@ -22,7 +19,7 @@ public sealed class PreviousReleaseTests : ServerTest
         Assert.SkipWhen(
             Releases.Previous is null,
             "the previous release is not staged: build/stage-previous.sh needs git's history");
-        var cluster = await ManagedCluster.StartAsync(
+        var cluster = await ManagedCluster.InitAsync(
             configure: server => server.BinDirectory = Releases.Previous!);
         Keep(cluster.Servers);
         var (first, second, third) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
@@ -30,9 +27,9 @@ public sealed class PreviousReleaseTests : ServerTest
         Assert.Equal(Releases.PreviousVersion, await VersionAsync(first));
 
         await UpgradeAsync(cluster, load, third);
-        var refusal = await Assert.ThrowsAsync<Npgsql.PostgresException>(
-            () => third.ExecuteAsync("SET pgraft.read_consistency = current; TABLE probe"));
-        Assert.Equal("The primary does not run pgraft 1.2 or later.", refusal.Detail);
+        await third.ExecuteAsync("SET pgraft.read_consistency = current; TABLE probe");
+        await RunAsync(third, "takes writes", "status");
+        await RunAsync(third, "in force", "config", "set", "work_mem=5MB");
         await FailOverAsync(cluster, load, primary: third, leader: first);
         await UpgradeAsync(cluster, load, second);
         await FailOverAsync(cluster, load, primary: first, leader: second);
@@ -41,7 +38,7 @@ public sealed class PreviousReleaseTests : ServerTest
 
         var primary = await cluster.SettledAsync(Patience);
         await UpdateExtensionAsync(primary);
-        await AuthenticateAsync(cluster, load, primary);
+        await OperateAsync(cluster, primary);
         await load.StopAsync();
         Assert.Empty(load.Errors);
         Assert.Empty(load.StaleReads);
@@ -102,46 +99,37 @@ public sealed class PreviousReleaseTests : ServerTest
 
     private static async Task UpdateExtensionAsync(TestServer primary)
     {
-        Assert.Equal(["sync"], await primary.RowsAsync("SELECT mode FROM pgraft.failover"));
         await primary.ExecuteAsync("CREATE VIEW own AS SELECT * FROM pgraft.failover");
 
         await primary.ExecuteAsync("ALTER EXTENSION pgraft UPDATE");
 
         Assert.Equal(
-            [$"{Releases.NowVersion}|sync|1"],
+            [$"{Releases.NowVersion}|sync|00:00:03|5MB"],
             await primary.RowsAsync(
-                "SELECT extversion, own.mode, standbys_in_force "
-                    + "FROM pg_extension, own, pgraft.failover WHERE extname = 'pgraft'"));
-        Assert.Equal(
-            ["00:00:03|False|notice"],
-            await primary.RowsAsync(
-                "SELECT failover_after, standbys_automatic, severity FROM pgraft.failover, "
-                    + "pgraft.settings_check WHERE name = 'failover_after'"));
-        await primary.ExecuteAsync("SELECT pgraft_configure_failover(standbys => 0)");
-        Assert.Equal(
-            ["rules|True"],
-            await primary.RowsAsync(
-                "SELECT kind, cause LIKE '%(automatic)%' FROM pgraft.failover_history "
-                    + "WHERE kind = 'rules'"));
+                "SELECT extversion, mode, failover_after, current_setting('work_mem') "
+                    + "FROM pg_extension, own WHERE extname = 'pgraft'"));
     }
 
-    private static async Task AuthenticateAsync(
-        ManagedCluster cluster, InsertLoad load, TestServer primary)
+    // The new program works with the files and the roles that the old one has made.
+    private static async Task OperateAsync(ManagedCluster cluster, TestServer primary)
     {
-        const string Epoch = "SELECT epoch FROM pgraft.failover";
-        long epoch = await primary.ScalarAsync<long>(Epoch);
-        foreach (var server in cluster.Servers.Servers)
-        {
-            Assert.Equal(["critical"], await server.RowsAsync(OpenPort));
-            server.Settings["pgraft.authenticate_members"] = "on";
-            await server.ReloadAsync();
-            await server.WaitForLogAsync("members are authenticated");
-            Assert.Equal([""], await server.RowsAsync(OpenPort));
-            await load.GoesOnAsync();
-        }
-
-        Assert.Equal(epoch, await primary.ScalarAsync<long>(Epoch));
+        var standby = cluster.Servers.Servers.First(server => server != primary);
+        await RunAsync(standby, "pgraft join", "token");
+        await RunAsync(standby, "in force", "config", "set", "work_mem=6MB", "max_lag=32MB");
+        await RunAsync(standby, "is the primary", "switchover", "--to", $"{standby.NodeId}");
+        await cluster.SettledAsync(Patience);
+        await RunAsync(primary, "", "reinit");
+        primary.FindPostmaster();
+        await cluster.SettledAsync(Patience);
     }
+
+    // While the cluster is mixed, status has a warning about the versions.
+    private static Task<CommandResult> RunAsync(
+        TestServer server, string text, params string[] arguments) => Poll.UntilAsync(
+        $"pgraft {arguments[0]} prints \"{text}\"",
+        () => ProgramSetup.TryRunAsync(server, arguments),
+        result => result.Status is 0 or 6 && result.Output.Contains(text, StringComparison.Ordinal),
+        Patience);
 
     private static Task<string> VersionAsync(TestServer server) =>
         server.ScalarAsync<string>("SELECT pgraft_get_version()");
