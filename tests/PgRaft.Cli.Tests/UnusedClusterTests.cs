@@ -39,7 +39,7 @@ public sealed class UnusedClusterTests : ProgramTest
         [
             ("CREATE ROLE app", "DROP ROLE app", "it has the role app"),
             ("CREATE VIEW v AS SELECT 1", "DROP VIEW v", "public.v"),
-            ("SELECT lo_create(42)", "SELECT lo_unlink(42)", "it has the large object 42"),
+            ("SELECT lo_create(42)", "SELECT lo_unlink(42)", "it has a large object"),
             ("CREATE DATABASE shop", "DROP DATABASE shop", "it has a database of its own"),
             (
                 "SELECT pg_create_physical_replication_slot('s')",

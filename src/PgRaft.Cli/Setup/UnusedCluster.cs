@@ -22,15 +22,18 @@ internal sealed class UnusedCluster(Installation installation)
         DO $$ DECLARE list regclass; object text; BEGIN
             FOR list IN SELECT attrelid FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
                 WHERE attname = 'oid' AND relkind = 'r' AND attrelid < {FirstUserOid}
+                    AND relname <> 'pg_largeobject_metadata'
                 ORDER BY relisshared DESC, attrelid
             LOOP
                 EXECUTE format('SELECT pg_describe_object(tableoid, oid, 0) FROM %s o WHERE %s',
-                    list, CASE list::text WHEN 'pg_largeobject_metadata' THEN 'true'
-                        WHEN 'pg_namespace' THEN 'oid >= {FirstUserOid} AND nspname !~ ''^pg_'''
-                        ELSE 'oid >= {FirstUserOid}' END) INTO object;
+                    list, 'oid >= {FirstUserOid}' || CASE list::text
+                        WHEN 'pg_namespace' THEN ' AND nspname !~ ''^pg_''' ELSE '' END)
+                    INTO object;
                 IF object IS NOT NULL THEN RAISE '{Finding}the %', object; END IF;
             END LOOP;
-            IF EXISTS (SELECT FROM pg_prepared_xacts) THEN
+            IF EXISTS (SELECT FROM pg_largeobject_metadata) THEN
+                RAISE '{Finding}a large object';
+            ELSIF EXISTS (SELECT FROM pg_prepared_xacts) THEN
                 RAISE '{Finding}a prepared transaction';
             END IF;
         END $$
