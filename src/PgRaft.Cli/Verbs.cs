@@ -43,7 +43,12 @@ internal sealed class Verbs(Output output)
     private static LocalServer Server(ParseResult given) =>
         ServerFinder.Find(given.GetValue(DataDirectory));
 
-    private ClusterAccess Cluster(ParseResult given) => new(Server(given), output);
+    private static LocalServer Member(ParseResult given) =>
+        WitnessUnit.IsMeant(given.GetValue(DataDirectory))
+            ? throw ServerFinder.OnlyWitness()
+            : Server(given);
+
+    private ClusterAccess Cluster(ParseResult given) => new(Member(given), output);
 
     private ExitCode Check(LocalServer server) =>
         new Views(new(server, output), output).Check(IncludeCheck.FindingOf(server));
@@ -101,7 +106,7 @@ internal sealed class Verbs(Output output)
             "status --watch", "status --json"),
         Verb(
             "check", "List what is wrong on any server, with the remedy.", [],
-            g => Check(Server(g)), "check"),
+            g => Check(Member(g)), "check"),
         Verb(
             "history", "List changes of the primary, of the rules and of maintenance.", [],
             g => new Views(Cluster(g), output).History(), "history"),
@@ -134,9 +139,8 @@ internal sealed class Verbs(Output output)
             "resume", "Resume automatic failover.", [],
             g => new Orders(Cluster(g), output).Resume(), "resume"),
         Verb(
-            "remove", "Take a server out of the cluster. Its data stays.", [Node, Yes],
-            g => new Orders(Cluster(g), output).Remove(g.GetRequiredValue(Node), g.GetValue(Yes)),
-            "remove 3", "remove 10.0.1.13"),
+            "remove", "Take a server out of the cluster. Its data stays.", [Node, Here, Yes],
+            Remove, "remove 3", "remove 10.0.1.13", "remove --here"),
     ];
 
     private Command[] SettingsVerbs() =>
@@ -189,6 +193,22 @@ internal sealed class Verbs(Output output)
         var server = ServerFinder.FindOrCreate(
             directory, () => Enrollment.Fetch(contact, token.Value).Major, output);
         return Join.Run(options, server, output, contact, () => token.Value);
+    }
+
+    private ExitCode Remove(ParseResult given)
+    {
+        string? directory = given.GetValue(DataDirectory);
+        return (given.GetValue(Node), given.GetValue(Here)) switch
+        {
+            ({ } node, false) =>
+                new Orders(Cluster(given), output).Remove(node, given.GetValue(Yes)),
+            (null, true) => WitnessUnit.IsMeant(directory)
+                ? WitnessRemoval.Run(SetupOptions.Of(given), WitnessUnit.Find(directory), output)
+                : Removal.Run(SetupOptions.Of(given), Server(given), output),
+            _ => throw new CommandException(
+                ExitCode.Usage, "remove needs either NODE or --here",
+                "\"pgraft status\" shows the node ids."),
+        };
     }
 
     private static ExitCode Token(ParseResult given, Tokens tokens) =>

@@ -44,7 +44,6 @@ public sealed class InitTests : ProgramTest
         await site.ExpectAsync(3, "is in use", [.. site.Init[..^1], $"{site.Port}"]);
         (string File, string Line, string Message)[] obstacles =
         [
-            ("postgresql.auto.conf", "wal_log_hints = off", "auto.conf: wal_log_hints = 'on'"),
             ("postgresql.conf", "pgraft.node_id = 2", "for pgraft already"),
             ("pg_hba.conf", "hots all all all trust", "pg_hba.conf has an error"),
             ("postgresql.conf", "shared_buffers = 4TB", "would also change shared_buffers"),
@@ -149,6 +148,7 @@ public sealed class InitTests : ProgramTest
             #!/bin/sh
             case $1 in
                 list-unit-files) printf '%s.service on\n' postgresql-15 postgresql@ ;;
+                is-enabled) echo enabled ;;
                 show) echo PG_OOM_ADJUST_VALUE=0 PGDATA={site.Data}/ ;;
                 *) echo $(id -u) $2 $3 >>{site.Root}/calls
                    runuser -u {TestRun.ServerUser} -- {TestRun.BinDirectory}/pg_ctl $2 \

@@ -154,9 +154,10 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         catch (CommandException e)
         {
             session?.Dispose();
-            string problem = e.SqlState == PostgresErrorCodes.UndefinedTable
+            string problem = e.SqlState
+                is PostgresErrorCodes.UndefinedTable or PostgresErrorCodes.InvalidCatalogName
                 ? "the database postgres lacks the extension pgraft, or its version is before 1.2; "
-                    + "\"pgraft init\" begins a new cluster"
+                    + "\"pgraft init\" on the primary repairs a cluster, or begins a new one"
                 : e.Message.Replace($"{name}: ", "") + (e.Detail is null ? "" : $": {e.Detail}");
             return new(null, null, $"{name}: {problem}");
         }

@@ -41,7 +41,8 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         session.Value($"{session.Schema}.pgraft_remove_node($1::integer)", id);
         return Done(
             "removed", id,
-            $"Node {id} is removed. Stop its server, and take it out of connection strings.");
+            $"Node {id} is removed. Take it out of connection strings, and run "
+                + "\"pgraft remove --here\" on its host, which stops it and deletes its secrets.");
     }
 
     // "node 2" is how messages name it; "node2" may be a host.

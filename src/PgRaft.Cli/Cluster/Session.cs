@@ -29,7 +29,8 @@ internal sealed class Session : IDisposable
     private Session(Endpoint server, int seconds, NpgsqlConnectionStringBuilder settings)
     {
         (Server, Seconds) = (server, seconds);
-        (settings.Host, settings.Port, settings.Database) = (server.Host, server.Port, "postgres");
+        (settings.Host, settings.Port) = (server.Host, server.Port);
+        settings.Database ??= "postgres";
         (settings.Timeout, settings.CancellationTimeout) =
             (Math.Min(seconds, MostConnectSeconds), -1);
         (settings.ApplicationName, settings.ClientEncoding) = ("pgraft", "UTF8");
@@ -74,13 +75,14 @@ internal sealed class Session : IDisposable
         "(SELECT extnamespace::regnamespace FROM pg_extension WHERE extname = 'pgraft')")!;
 
     /// <summary>As psql would: by the user's name, with PGUSER, PGPASSWORD and ~/.pgpass.</summary>
-    public static Session OpenLocal(LocalServer server, int seconds)
+    public static Session OpenLocal(LocalServer server, int seconds, string? database = null)
     {
         var socket = server is { Postmaster: not null, Socket: { } found }
             ? found
             : throw new CommandException(ExitCode.Unavailable, $"no server runs in {server.Data}");
 
-        Session As(string user) => new(socket, seconds, new() { Username = user });
+        Session As(string user) =>
+            new(socket, seconds, new() { Username = user, Database = database });
 
         string name = Environment.GetEnvironmentVariable("PGUSER") ?? Environment.UserName;
         try

@@ -11,15 +11,22 @@ internal static partial class ServerFinder
     private static string DebianRoot =>
         Environment.GetEnvironmentVariable("PG_CLUSTER_CONF_ROOT") ?? "/etc/postgresql";
 
+    public static CommandException OnlyWitness() => new(
+        ExitCode.Usage, "this is a witness, which cannot log in to the database",
+        "Run this on a server's host, or name a server's data directory with -D.");
+
+    /// <summary>Those that Debian knows here, or else those of Red Hat.</summary>
+    public static LocalServer[] All() => OfDebian().ToArray() is [_, ..] found
+        ? found
+        : [.. OfRedHat().Select(Libc.RealPath).Select(At)];
+
     /// <summary>From here on the program acts as that server's user.</summary>
     public static LocalServer Find(string? given)
     {
         given ??= Environment.GetEnvironmentVariable("PGDATA");
         if (File.Exists($"{given}/witness.conf"))
         {
-            throw new CommandException(
-                ExitCode.Usage, "this is a witness, which cannot log in to the database",
-                "Run this on a server's host, or name a server's data directory with -D.");
+            throw OnlyWitness();
         }
 
         var server = string.IsNullOrEmpty(given) ? TheOnly() : At(Libc.RealPath(given));
@@ -41,7 +48,7 @@ internal static partial class ServerFinder
     public static LocalServer FindOrCreate(string? given, Func<int> major, Output output)
     {
         if (string.IsNullOrEmpty(given ?? Environment.GetEnvironmentVariable("PGDATA"))
-            && File.Exists(CreateCluster) && !OfDebian().Any() && !OfRedHat().Any())
+            && File.Exists(CreateCluster) && All() is [])
         {
             string version = $"{major()}";
 
@@ -83,8 +90,7 @@ internal static partial class ServerFinder
 
     private static LocalServer TheOnly()
     {
-        LocalServer[] found = [.. OfDebian()];
-        found = found.Length > 0 ? found : [.. OfRedHat().Select(Libc.RealPath).Select(At)];
+        var found = All();
         return found.Length == 1 ? found[0] : throw new CommandException(
             ExitCode.Usage,
             found.Length == 0 ? "no server was found here" : "this host has several servers",

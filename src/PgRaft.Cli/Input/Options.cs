@@ -98,6 +98,9 @@ internal static class Options
     public static readonly Option<bool> AcceptLoss = Flag(
         "--accept-loss", "Also if acknowledged commits may be lost.");
 
+    public static readonly Option<bool> Here = Flag(
+        "--here", "This host's server or witness; also deletes pgraft's settings and secrets.");
+
     public static readonly Option<bool> Pending = Flag(
         "--pending", "Only servers with a setting that waits for a restart.");
 
@@ -125,6 +128,7 @@ internal static class Options
     public static readonly Argument<string> Node = new("NODE")
     {
         Description = "Node id, host or host:port.",
+        Arity = ArgumentArity.ZeroOrOne,
     };
 
     public static readonly Argument<string> Database = new("DATABASE")

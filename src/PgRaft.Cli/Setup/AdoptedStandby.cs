@@ -23,9 +23,11 @@ internal sealed class AdoptedStandby(Journal journal, SetupOptions options, Outp
 
     protected override void Configure(Configuration configuration)
     {
+        GiveBackAlteredSettings();
         configuration.RemoveSettings();
         var settings = new InitPlan(Options, Server, Installation, Output).Settings(Membership);
         configuration.Install(Configuration.TextOf(settings), Membership.Rules, Output);
+        TakeOverAlteredSettings();
     }
 
     private void TakeSecrets() =>
@@ -42,6 +44,7 @@ internal sealed class AdoptedStandby(Journal journal, SetupOptions options, Outp
     private void Restore()
     {
         Control.Stop();
+        GiveBackAlteredSettings();
         Configuration.Remove();
         Files.Edit(Server.AutoConf, text => ConfigText.Append(
             ConfigText.Filter(text, name => !NamesPrimary(name)), Files.AsBytes(Former.Upstream!)));

@@ -25,23 +25,59 @@ internal static class ClusterRoles
     /// <summary>With the extension, unless they exist.</summary>
     public static void Create(Session session, ReplicationLogin login)
     {
+        if (!Exist(session))
+        {
+            Install(session, login, "ALTER EXTENSION pgraft UPDATE");
+        }
+    }
+
+    /// <summary>Adds what is missing. The extension keeps its version, because other members may
+    /// still run an older release.</summary>
+    public static void Repair(Session session, ReplicationLogin login) =>
+        Install(session, login, "");
+
+    /// <summary>The extension stays: the user may have had it before.</summary>
+    public static void Drop(Session session)
+    {
         if (Exist(session))
         {
-            return;
+            session.AllowWrites();
+            session.Execute(HowToDrop(session)!);
         }
+    }
 
+    /// <summary>The statements that drop those of the roles that exist; null = none does.
+    /// </summary>
+    public static string? HowToDrop(Session session) => (string?)session.Value($"""
+        (SELECT format('DROP OWNED BY %s; DROP ROLE %1$s;', string_agg(rolname, ', '))
+        FROM pg_roles WHERE rolname IN ('pgraft_join', '{Role}') HAVING count(*) > 0)
+        """);
+
+    public static bool Exist(Session session) =>
+        session.IsTrue("to_regrole($1) IS NOT NULL", Role);
+
+    private static void Install(Session session, ReplicationLogin login, string update)
+    {
         string schema = session.IsTrue("to_regnamespace('public') IS NULL") ? "pgraft" : "public";
         session.Execute($"""
             BEGIN READ WRITE;
             SET LOCAL synchronous_commit = on;
             CREATE SCHEMA IF NOT EXISTS {schema};
             CREATE EXTENSION IF NOT EXISTS pgraft SCHEMA {schema};
-            ALTER EXTENSION pgraft UPDATE
+            {update}
             """);
+        foreach (string role in (string[])["pgraft_join", Role])
+        {
+            if (session.IsTrue("to_regrole($1) IS NULL", role))
+            {
+                session.Execute($"CREATE ROLE {role}");
+            }
+        }
+
         session.Execute($"""
-            CREATE ROLE pgraft_join NOLOGIN;
-            CREATE ROLE {Role} LOGIN REPLICATION IN ROLE pgraft_admin, pg_monitor
+            ALTER ROLE {Role} LOGIN REPLICATION VALID UNTIL 'infinity'
                 PASSWORD '{ReplicationLogin.VerifierOf(login.Password)}';
+            GRANT pgraft_admin, pg_monitor TO {Role};
             GRANT CONNECT ON DATABASE postgres TO {Role}, pgraft_join;
             GRANT USAGE ON SCHEMA {session.Schema} TO {Role};
             GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean),
@@ -53,17 +89,4 @@ internal static class ClusterRoles
             COMMIT
             """);
     }
-
-    /// <summary>The extension stays: the user may have had it before.</summary>
-    public static void Drop(Session session)
-    {
-        if (Exist(session))
-        {
-            session.AllowWrites();
-            session.Execute($"DROP OWNED BY {Role}, pgraft_join; DROP ROLE {Role}, pgraft_join");
-        }
-    }
-
-    public static bool Exist(Session session) =>
-        session.IsTrue("to_regrole($1) IS NOT NULL", Role);
 }

@@ -1,7 +1,8 @@
 // pgraft init: makes a server the primary and only member of a new cluster.
 //
 // The server may be in production. So all checks come before the first change, and if it does not
-// come up with pgraft, it gets its old configuration back at once.
+// come up with pgraft, it gets its old configuration back at once. On a primary that is a member
+// already, it repairs what the database has lost of the extension, the roles and their rights.
 // Threading: one thread. Failure: CommandException; see Runner.
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
@@ -34,7 +35,13 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         journal.RequireSame(Verb, options);
         journal.RequireOwnData();
         var membership = journal.Membership;
-        new Runner(new Init(journal, options, output)).Complete();
+        var init = new Init(journal, options, output);
+        if (journal.Progress.IsDone && server.Postmaster is not null)
+        {
+            init.Repair();
+        }
+
+        new Runner(init).Complete();
         output.Step(
             "Cluster", $"{membership.Cluster}; this server is node {membership.Member.NodeId}");
         return new Tokens(new ClusterAccess(server, output), output).Print(Tokens.UsualTime);
@@ -56,6 +63,17 @@ internal class Init(Journal journal, SetupOptions options, Output output)
             }
 
             Configuration.Install(Configuration.TextOf(settings), Membership.Rules, Output);
+        }
+
+        TakeOverAlteredSettings();
+    }
+
+    private void Repair()
+    {
+        using var session = Plan.OpenOrCreate();
+        if (!session.IsTrue("pg_is_in_recovery()"))
+        {
+            ClusterRoles.Repair(session, new ClusterAccess(Server, Output).Login!);
         }
     }
 
@@ -104,7 +122,9 @@ internal class Init(Journal journal, SetupOptions options, Output output)
     private bool HasPgraft()
     {
         using var session = Server.Postmaster is null || Server.IsStopping ? null : Plan.Open();
-        return session?.IsTrue(InitPlan.IsLoaded) == true;
+        return session?.IsTrue(
+            $"{InitPlan.IsLoaded} AND current_setting('pgraft.data_dir', true) = $1",
+            Server.RaftDirectory) == true;
     }
 
     private void CreateCluster()
@@ -125,6 +145,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
 
     private void Restore()
     {
+        GiveBackAlteredSettings();
         Configuration.Remove();
         bool hasLoaded = DropRoles();
         if (!Options.NoRestart && (hasLoaded || !Progress.WasRunning))

@@ -2,6 +2,8 @@
 // Threading: one thread. Failure: CommandException, before anything is changed.
 using System.Globalization;
 using System.Net;
+using System.Text.Json.Nodes;
+using Npgsql;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
@@ -19,12 +21,31 @@ internal sealed class InitPlan(
     private const int Workers = 8;
     private const string ByAdopt = "Use \"pgraft adopt\"; see adopt.md.";
 
-    // Those that the user may have been asked to change are left out.
+    // Left out are those that init changes itself, and pgraft as one more library.
     private const string Pending = """
-        (SELECT string_agg(name, ', ') FROM pg_file_settings WHERE error IS NOT NULL
-            AND NOT (name = 'shared_preload_libraries' AND setting LIKE '%pgraft')
+        SELECT name, format('line %s of %s: %s', sourceline, sourcefile,
+            coalesce(name || ' = ' || setting, error)) AS place
+        FROM pg_file_settings WHERE error IS NOT NULL AND (name IS NULL
+            OR NOT (name = 'shared_preload_libraries'
+                AND string_to_array(replace(setting, ' ', ''), ',') <@ string_to_array(
+                    replace(current_setting('shared_preload_libraries'), ' ', '') || ',pgraft',
+                    ','))
             AND name NOT IN ('listen_addresses', 'wal_level', 'wal_log_hints', 'hot_standby',
                 'max_wal_senders', 'max_replication_slots', 'max_worker_processes'))
+        """;
+
+    // $1 has the names of the settings that say which member a server is.
+    private const string MemberSettings = """
+        SELECT format('line %s of %s: %s', sourceline, sourcefile, name) AS place
+        FROM pg_file_settings WHERE lower(name) = ANY (string_to_array($1, ' '))
+        UNION ALL SELECT 'the command line: ' || name FROM pg_settings
+        WHERE source = 'command line' AND name = ANY (string_to_array($1, ' '))
+        """;
+
+    private const string RuleErrors = """
+        SELECT format('line %s of %s: %s', line_number,
+            coalesce(to_json(r) ->> 'file_name', current_setting('hba_file')), error) AS place
+        FROM pg_hba_file_rules r WHERE error NOT LIKE 'hostssl%'
         """;
 
     // A server with one of these must not even be started.
@@ -43,20 +64,6 @@ internal sealed class InitPlan(
                 + "WHERE name = 'pgraft' AND version = '1.3')",
             "pgraft 1.3 is not installed for this PostgreSQL",
             "Install the package for its version."),
-        (
-            IsLoaded + " OR EXISTS (SELECT FROM pg_file_settings WHERE name ILIKE 'pgraft.%')",
-            "this server has a configuration for pgraft already",
-            "\"pgraft adopt\" takes over a cluster that was set up by hand. To begin again "
-                + "instead, remove pgraft's settings."),
-        (
-            $"EXISTS (SELECT FROM pg_roles WHERE rolname IN ('pgraft_join', "
-                + $"'{ReplicationLogin.Role}'))",
-            "this database has the roles of another cluster",
-            $"Run DROP OWNED BY and DROP ROLE for pgraft_join and {ReplicationLogin.Role}."),
-        (
-            "EXISTS (SELECT FROM pg_hba_file_rules WHERE error NOT LIKE 'hostssl%')",
-            "pg_hba.conf has an error, so the server would not start again",
-            "See pg_hba_file_rules."),
     ];
 
     /// <summary>The server may have standbys, and Patroni may have managed it.</summary>
@@ -65,6 +72,23 @@ internal sealed class InitPlan(
     /// <summary>As a superuser. An interrupted run may have left the server starting.</summary>
     public Session Open() =>
         Wait.Get(output, options.StallLimit, () => Session.OpenLocal(server, Session.Patient));
+
+    /// <summary>The same, where the database postgres may have been dropped.</summary>
+    public Session OpenOrCreate()
+    {
+        try
+        {
+            return Open();
+        }
+        catch (CommandException e) when (e.SqlState == PostgresErrorCodes.InvalidCatalogName)
+        {
+            using var other = Session.OpenLocal(server, Session.Patient, "template1");
+            other.AllowWrites();
+            other.Execute("CREATE DATABASE postgres");
+            output.Step("Database", "postgres was missing, and is created for pgraft's own use");
+            return Open();
+        }
+    }
 
     /// <summary>A server that is down is started to be asked, and stopped again if it is refused.
     /// </summary>
@@ -183,37 +207,18 @@ internal sealed class InitPlan(
     public void CheckChanges(
         Session session, Membership membership, OrderedDictionary<string, string> settings)
     {
-        if (!options.NoRestart && session.Value(Pending) is { } pending)
-        {
-            throw new CommandException(
-                ExitCode.Refused, $"the restart would also change {pending}",
-                "Restart the server first, to see that it starts with that"
-                    + (Adopts ? "." : ", or use --no-restart."));
-        }
-
-        // Patroni's command line is not used again.
-        var overridden = session.Rows(
-            """
-            SELECT name, setting, 'the command line' AS place FROM pg_settings
-            WHERE source = 'command line' AND NOT $1::boolean
-            UNION SELECT lower(name), setting, sourcefile FROM pg_file_settings
-            WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL
-            """,
-            Patroni.HasManaged(server)).Where(
-                row => settings.TryGetValue((string)row!["name"]!, out string? wanted)
-                    && wanted != (string?)row["setting"]).ToArray();
-        if (overridden.Length > 0)
+        if (!options.NoRestart && session.Rows(Pending) is [_, ..] pending)
         {
             throw new CommandException(
                 ExitCode.Refused,
-                "settings that have to change are set where pgraft does not write",
-                session.IsTrue(IsLoaded)
-                    ? "Move them to postgresql.conf, with the values that they have now."
-                    : "Give them these values there, or move them to postgresql.conf.",
-                string.Concat(overridden.Select(row => $"\nin {row!["place"]}: "
-                    + ConfigText.Line($"{row["name"]}", settings[$"{row["name"]}"]).TrimEnd())));
+                "the restart would also change "
+                    + string.Join(", ", pending.Select(row => row!["name"] ?? "a wrong line")),
+                "The server may not start with that. Take these changes back, or, if they are "
+                    + "meant, restart the server when you can watch it. Then run this again.",
+                PlacesOf(pending));
         }
 
+        RequireNoOverrides(session, settings);
         var member = membership.Member;
         output.Step(
             "Server",
@@ -223,6 +228,9 @@ internal sealed class InitPlan(
             session, settings.ContainsKey("listen_addresses") ? $"{member.Server}" : null,
             settings.ContainsKey("ssl"), options.AllowsTrust, output);
     }
+
+    private static string PlacesOf(JsonArray rows) =>
+        string.Concat(rows.Select(row => $"\n{row!["place"]}"));
 
     private static string WithPgraft(string libraries) =>
         ClusterSettings.ListsPgraft(libraries)
@@ -243,12 +251,85 @@ internal sealed class InitPlan(
         return member with { NodeId = 1 };
     }
 
+    // The operation takes over what ALTER SYSTEM has set, except on a member that is adopted.
+    // Patroni's command line is not used again.
+    private void RequireNoOverrides(Session session, OrderedDictionary<string, string> settings)
+    {
+        string[] Overridden(string query) =>
+        [
+            .. from row in session.Rows(query)
+               let name = (string)row!["name"]!
+               where settings.TryGetValue(name, out string? wanted)
+                   && wanted != (string?)row["setting"]
+               select name,
+        ];
+
+        bool isMember = Adopts && session.IsTrue(IsLoaded);
+        string[] ofOptions = Patroni.HasManaged(server)
+            ? []
+            : Overridden("SELECT name, setting FROM pg_settings WHERE source = 'command line'");
+        string[] altered = !isMember ? [] : Overridden(
+            "SELECT lower(name) AS name, setting FROM pg_file_settings "
+                + "WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL");
+        if (ofOptions.Length + altered.Length > 0)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "settings that have to change are set where pgraft does not write",
+                isMember
+                    ? "Move them to postgresql.conf, with the values that they have now."
+                    : "Restart the server with these options, and run this again.",
+                string.Concat(ofOptions.Select(n => $"\non the command line: -c {n}={settings[n]}")
+                    .Concat(altered.Select(name => $"\nin postgresql.auto.conf: {name}"))));
+        }
+    }
+
+    // Settings that only tune pgraft are no obstacle, nor is the library without a cluster.
+    private void RequireNoCluster(Session session, IEnumerable<string> written)
+    {
+        var names = written.Where(name => name.StartsWith("pgraft.", StringComparison.Ordinal))
+            .Concat(["pgraft.initial_cluster", "pgraft.replica_of"]);
+        var places = session.Rows(MemberSettings, string.Join(' ', names));
+        string directory = $"{server.Data}/pgraft";
+        if (places.Count > 0 || (session.IsTrue(IsLoaded) && Wait.Get(
+            output, options.StallLimit, () => CoreSocket.IsMember(directory)
+                ?? throw new CommandException(
+                    ExitCode.Unavailable, "pgraft is loaded, and does not say whether it has a "
+                        + "cluster; see the server's log"))))
+        {
+            throw new CommandException(
+                ExitCode.Refused, "this server has a configuration for pgraft already",
+                "\"pgraft adopt\" takes over a cluster that was set up by hand. To begin again "
+                    + (places.Count > 0
+                        ? "instead, remove these settings."
+                        : $"instead, stop the server, and delete \"{directory}\"."),
+                places.Count > 0 ? PlacesOf(places) : null);
+        }
+
+        if (ClusterRoles.HowToDrop(session) is { } statements)
+        {
+            throw new CommandException(
+                ExitCode.Refused, "this database has the roles of another cluster",
+                "If it is a copy, and no member of that cluster, connect to the database postgres "
+                    + $"and run in psql: {statements}");
+        }
+    }
+
     private void Check(Membership membership, ServerControl control, bool isRunning)
     {
-        using var session = Open();
+        using var session = OpenOrCreate();
         if (Obstacles.FirstOrDefault(o => session.IsTrue(o.Condition)) is (_, { } why, var hint))
         {
             throw new CommandException(ExitCode.Refused, why, hint);
+        }
+
+        var settings = Settings(membership);
+        RequireNoCluster(session, settings.Keys);
+        if (session.Rows(RuleErrors) is [_, ..] errors)
+        {
+            throw new CommandException(
+                ExitCode.Refused, "pg_hba.conf has an error, so the server would not start again",
+                "Correct or remove these lines.", PlacesOf(errors));
         }
 
         if (session.IsTrue("current_setting('synchronous_standby_names') <> ''"))
@@ -257,10 +338,13 @@ internal sealed class InitPlan(
                 "commits would no longer wait for the standbys in synchronous_standby_names";
             output.Step("Warning", Adopts
                 ? $"{Loss}, until one of them is adopted"
-                : throw new CommandException(ExitCode.Refused, Loss, ByAdopt));
+                : throw new CommandException(
+                    ExitCode.Refused, Loss,
+                    $"{ByAdopt} If those standbys are gone, run in psql: ALTER SYSTEM SET "
+                        + "synchronous_standby_names = ''; SELECT pg_reload_conf();"));
         }
 
-        CheckChanges(session, membership, Settings(membership));
+        CheckChanges(session, membership, settings);
         control.TellOfReboot(output);
         output.Confirm(
             "This restarts the server. Go on?",

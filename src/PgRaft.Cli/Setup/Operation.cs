@@ -61,6 +61,7 @@ internal abstract class Operation(Journal journal, SetupOptions options, Output 
             Join.Verb => new Join(journal, options, output),
             Reinit.Verb => new Reinit(journal, options, output),
             Adopt.Verb => Adopt.Of(journal, options, output),
+            Removal.Verb => new Removal(journal, options, output),
             var verb => throw new CommandException(
                 ExitCode.Refused, $"this release does not know \"pgraft {verb}\"",
                 "Use the release that has begun it."),
@@ -72,5 +73,34 @@ internal abstract class Operation(Journal journal, SetupOptions options, Output 
     /// <summary>Lets go of what the steps have shared, such as a session.</summary>
     public virtual void Close()
     {
+    }
+
+    /// <summary>Takes out of postgresql.auto.conf what would override pgraft.conf, which was made
+    /// from those very values. ALTER SYSTEM drops comments, so the journal keeps the lines.
+    /// </summary>
+    protected void TakeOverAlteredSettings()
+    {
+        string file = Configuration.OwnFile;
+        var own = ConfigText.Parse(Files.Read(file), file);
+        Files.Edit(Server.AutoConf, text =>
+        {
+            if (ConfigText.Filter(text, own.ContainsKey) is [_, ..] lines)
+            {
+                Progress.Altered = lines;
+                journal.Save();
+                output.Step("Settings", $"values of ALTER SYSTEM have moved to {file}");
+            }
+
+            return ConfigText.Filter(text, name => !own.ContainsKey(name));
+        });
+    }
+
+    protected void GiveBackAlteredSettings()
+    {
+        if (Progress.Altered is { } lines)
+        {
+            Files.Edit(Server.AutoConf, text => ConfigText.Append(text, ConfigText.Filter(
+                lines, name => ConfigText.Filter(text, present => present == name) == "")));
+        }
     }
 }

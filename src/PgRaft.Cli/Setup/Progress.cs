@@ -45,5 +45,13 @@ internal sealed record Progress
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Former? Former { get; init; }
 
+    /// <summary>The lines that pgraft.conf has taken over from postgresql.auto.conf.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Altered { get; set; }
+
+    /// <summary>Of a removal: the server goes on as a primary without pgraft.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsLastMember { get; init; }
+
     public bool IsDone => Stage == Done;
 }

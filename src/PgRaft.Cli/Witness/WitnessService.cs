@@ -43,7 +43,7 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
         }
     }
 
-    private string PidFile => $"{witness.Home}/witness.pid";
+    public string PidFile => $"{witness.Home}/witness.pid";
 
     public ExitCode Run()
     {

@@ -8,15 +8,31 @@ namespace PgRaft.Cli.Witness;
 internal static class WitnessUnit
 {
     private const string UsualDirectory = "/var/lib/pgraft-witness";
+    private const string Units = "/etc/systemd/system";
     private const string OwnUser = "pgraft";
 
     private static string User => Libc.FindUser("postgres")?.Name ?? OwnUser;
+
+    /// <summary>Whether a verb that works on a member has a witness before it. Without -D that is
+    /// so if the host has one, and no server that is a member: its package brings an idle one.
+    /// </summary>
+    public static bool IsMeant(string? given) =>
+        (given ?? Environment.GetEnvironmentVariable("PGDATA")) is { Length: > 0 } named
+            ? File.Exists($"{named}/witness.conf")
+            : File.Exists($"{UsualDirectory}/witness.conf")
+                && !ServerFinder.All().Any(server => Directory.Exists(server.Home));
 
     /// <summary>From here on the program acts as the directory's user.</summary>
     public static LocalServer Find(string? given)
     {
         given = Path.GetFullPath(string.IsNullOrEmpty(given) ? UsualDirectory : given);
         string directory = Libc.RealPath(given);
+        if (directory.Any(char.IsControl))
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"\"{directory}\" cannot be a witness's directory", "Check -D.");
+        }
+
         Owner.Become(directory, given.TrimEnd('/') == directory, [given], User);
         return new LocalServer(directory, directory) { IsWitness = true };
     }
@@ -38,10 +54,11 @@ internal static class WitnessUnit
         Wants=network-online.target
         After=network-online.target
         StartLimitIntervalSec=0
+        ConditionPathExists={directory.Replace("%", "%%")}/witness.conf
 
         [Service]
         User={user}
-        ExecStart={Quote(program)} witness -D {Quote(directory).Replace("$", "$$")}
+        ExecStart={Quote(program)} {ArgumentsOf(directory)}
         ExecReload=/bin/kill -HUP $MAINPID
         Restart=always
         RestartSec=2
@@ -66,11 +83,11 @@ internal static class WitnessUnit
             return log;
         }
 
-        string unit = $"pgraft-witness{(witness.Home == UsualDirectory ? "" : $"-{port}")}.service";
+        string unit = NameOf(witness, $"{port}");
         Owner.AsCaller(() =>
         {
             Files.Write(
-                $"/etc/systemd/system/{unit}",
+                $"{Units}/{unit}",
                 RawText.Encode(TextOf(program, witness.Home, owner.Name)), 0b110_100_100);
             return true;
         });
@@ -80,6 +97,39 @@ internal static class WitnessUnit
         return $"journalctl -u {unit}";
     }
 
+    /// <summary>Stops and deletes the unit, if there is one for this very directory.</summary>
+    public static void Remove(LocalServer witness, string? port, Output output)
+    {
+        string unit = NameOf(witness, port);
+        if (unit.Contains('/') || !Files.Read($"{Units}/{unit}")
+            .Contains($" {ArgumentsOf(witness.Home)}\n", StringComparison.Ordinal))
+        {
+            return;
+        }
+
+        if (Owner.Assumed is null)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"only root can remove {unit}", "Run pgraft with sudo.");
+        }
+
+        Programs.Checked(
+            "systemctl", Programs.TryRun("systemctl", ["disable", "--now", unit], asCaller: true));
+        Owner.AsCaller(() =>
+        {
+            Files.Delete($"{Units}/{unit}");
+            return true;
+        });
+        Programs.TryRun("systemctl", ["daemon-reload"], asCaller: true);
+        output.Step("Service", $"{unit} is stopped and deleted");
+    }
+
+    private static string NameOf(LocalServer witness, string? port) =>
+        $"pgraft-witness{(witness.Home == UsualDirectory ? "" : $"-{port}")}.service";
+
+    private static string ArgumentsOf(string directory) =>
+        $"witness -D {Quote(directory).Replace("$", "$$")}";
+
     private static string Quote(string word) => $"\"{word.Replace(@"\", @"\\")
-        .Replace("\"", "\\\"").Replace("\n", @"\n").Replace("%", "%%")}\"";
+        .Replace("\"", "\\\"").Replace("%", "%%")}\"";
 }

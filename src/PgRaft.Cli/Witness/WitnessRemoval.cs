@@ -1,0 +1,53 @@
+// pgraft remove --here on a witness's host: ends it, and deletes its unit and its files.
+// A witness has no password for the database, so a server has to take it out of the cluster first.
+// Threading: one thread. Failure: CommandException; the same command continues.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+using PgRaft.Cli.Setup;
+
+namespace PgRaft.Cli.Witness;
+
+internal static class WitnessRemoval
+{
+    // Nothing else in its directory is deleted. Its settings go last: they make it a witness.
+    private static readonly string[] OwnFiles =
+        ["cluster.conf", "witness.log", "witness.pid", "witness.conf"];
+
+    public static ExitCode Run(SetupOptions options, LocalServer witness, Output output)
+    {
+        var settings = new WitnessSettings(witness).ReadOwn();
+        string id = settings.GetValueOrDefault("pgraft.node_id", "1");
+        string advice = $"Run \"pgraft remove {id}\" on a server's host";
+        var service = new WitnessService(witness);
+        using var exclusive = new SetupLock(witness);
+        if (service.IsRunning && CoreSocket.IsMember(witness.RaftDirectory) is not false)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"this witness is node {id}, and has not heard of its removal",
+                $"{advice} first. If the cluster is gone, stop the witness first.");
+        }
+
+        if (!service.IsRunning)
+        {
+            output.Step("Warning", $"the witness is down, and may still be a member. {advice}.");
+        }
+
+        output.Confirm($"Delete the witness in {witness.Home}?", options.IsConfirmed);
+        WitnessUnit.Remove(witness, settings.GetValueOrDefault("pgraft.port"), output);
+        if (service.IsRunning)
+        {
+            // The process that has written this file still holds its lock.
+            Programs.Run("sh", "-c", "kill \"$0\"", Files.Read(service.PidFile).Trim());
+            Wait.For(output, options.StallLimit, () => service.IsRunning ? "it is stopping" : null);
+        }
+
+        SetupLock.Clear(witness);
+        Array.ForEach(OwnFiles, name => Files.Delete($"{witness.Home}/{name}"));
+        output.Result(
+            new JsonObject { ["removed"] = int.TryParse(id, out int number) ? number : null },
+            "The witness is removed from this host.");
+        return ExitCode.Done;
+    }
+}

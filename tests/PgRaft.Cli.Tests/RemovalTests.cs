@@ -1,0 +1,57 @@
+// pgraft remove --here leaves nothing of the membership on a host, and never a second primary.
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "slow")]
+public sealed class RemovalTests : ProgramTest
+{
+    [Fact]
+    public async Task A_cluster_is_taken_apart_host_by_host_and_its_last_server_goes_on_alone()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var (second, witness) = (await JoinAsync(invitation), await NewSiteAsync());
+        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        await first.ExpectAsync(2, "NODE or --here", "remove");
+        await first.ExpectAsync(3, "primary", "remove", "--here");
+        await witness.ExpectAsync(3, "pgraft remove 3", "remove", "--here");
+        await first.AwaitHealthyAsync();
+
+        await first.ExpectAsync(0, "remove --here", "remove", "3");
+        await witness.AwaitAsync(0, "is removed", "remove", "--here");
+        await second.CutAtEachStepAsync("remove", "--here");
+
+        Assert.False(Directory.Exists(witness.Data));
+        Assert.Equal("1", await first.SqlAsync("SELECT count(*) FROM pgraft.nodes"));
+        Assert.False(File.Exists($"{second.Data}/postmaster.pid"));
+        await second.PgCtlAsync("start");
+        Assert.Equal("t", await second.SqlAsync("SELECT pg_is_in_recovery()"));
+
+        await first.ExpectAsync(0, "runs without pgraft", "remove", "--here");
+
+        await first.SqlAsync("INSERT INTO t VALUES (2)");
+        Assert.Equal("", await first.SqlAsync("SELECT to_regrole('pgraft_replicator')"));
+        foreach (var site in (Site[])[first, second])
+        {
+            Assert.Equal("", await site.SqlAsync("SHOW shared_preload_libraries"));
+            Assert.DoesNotContain("pgraft.", site.Configuration());
+            Assert.False(File.Exists($"{site.Home}/secret"));
+        }
+
+        await first.ExpectAsync(0, "pgraft join", first.Init);
+    }
+
+    [Fact]
+    public async Task A_primary_that_was_removed_while_it_was_down_starts_only_as_a_standby()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var (second, third) = (await JoinAsync(invitation), await JoinAsync(invitation));
+        await first.AwaitAsync(0, "any one server", "status");
+        await first.CrashAsync();
+        await second.AwaitAsync(6, "takes writes", "status");
+        await third.AwaitAsync(0, "is removed", "remove", "1");
+
+        await first.ExpectAsync(0, "removed and stopped", "remove", "--here");
+
+        await first.PgCtlAsync("start");
+        Assert.Equal("t", await first.SqlAsync("SELECT pg_is_in_recovery()"));
+    }
+}
