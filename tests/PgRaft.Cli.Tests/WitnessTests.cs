@@ -22,7 +22,8 @@ public sealed class WitnessTests : ProgramTest
 
         await IdlesSmallAsync(witness);
         Assert.False(File.Exists($"{witness.Data}/pgpass"));
-        Assert.Matches(@"\n3 +witness", await second.ExpectAsync(0, "healthy", "status"));
+        Assert.Matches(
+            @"\n3 +\S+ +witness", await second.ExpectAsync(0, "healthy", "status"));
         Assert.Equal(2, (await first.ExpectAsync(0, "", "uri")).Split(',').Length);
         await first.ExpectAsync(3, "It is a witness", "switchover", "--to", "3");
         await witness.ExpectAsync(3, "runs already", "witness");

@@ -56,7 +56,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                         extract(epoch FROM failover_after)::float8 AS failover_after_seconds
                     FROM pgraft.failover
                     """);
-                status["members"] = cluster.Members(session);
+                status["members"] = WithHosts(cluster.Members(session), session);
             }
         }
         catch (CommandException e)
@@ -85,6 +85,19 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         }
     }
 
+    // A witness has no server and so no address, and that of a silent server may not be known.
+    private static JsonArray WithHosts(JsonArray members, Session session)
+    {
+        var nodes = session.Rows("SELECT node_id, address FROM pgraft.nodes");
+        foreach (var member in members)
+        {
+            member!["host"] = (string?)nodes.FirstOrDefault(
+                n => (int)n!["node_id"]! == (int)member["node_id"]!)?["address"];
+        }
+
+        return members;
+    }
+
     private static string TextOf(JsonObject status)
     {
         List<string> lines =
@@ -92,7 +105,10 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         if (status["survives"] is { } survives && status["rules"] is { } rules)
         {
             lines.Add($"Mode {rules["mode"]}; standbys that a commit waits for: "
-                + $"{rules["standbys_in_force"]}. Survives now: {survives}.");
+                + $"{rules["standbys_in_force"]}. "
+                + ((string?)survives == "no loss"
+                    ? "Writes stop if any server is lost now."
+                    : $"Survives now: {survives}."));
         }
 
         if (status["members"] is JsonArray { Count: > 0 } members)
@@ -102,7 +118,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 : "");
             lines.Add(TextTable.Of(
                 members, ("NODE", m => m["node_id"]), ("ZONE", m => m["zone"]),
-                ("ADDRESS", m => m["address"]), ("ROLE", m => m["role"]),
+                ("ADDRESS", m => m["address"] ?? m["host"]), ("ROLE", m => m["role"]),
                 ("COMMITS", m => m["sync"]), ("LAG", LagOf), ("NOTE", m => m["note"])));
         }
 
