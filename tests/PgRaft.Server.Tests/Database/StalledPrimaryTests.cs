@@ -1,5 +1,5 @@
-// The leader's loop gives up Raft leadership when its state machine says so. The decisions about a
-// disk that hangs are tested in the simulation (StalledDiskScenarios).
+// The leader's loop with a primary whose disk hangs. The course of such a failover is tested in the
+// simulation (StalledDiskScenarios).
 using PgRaft.Core.Failover;
 
 using Xunit;
@@ -26,6 +26,19 @@ public sealed class StalledPrimaryTests
         await yielded.Task.WaitAsync(
             TimeSpan.FromSeconds(10), TestContext.Current.CancellationToken);
         Assert.Equal(EpochPhase.Running, script.State.Phase);
+    }
+
+    [Fact]
+    public async Task It_is_not_appointed_again()
+    {
+        await using var script = new ScriptedLeader(ScriptedLeader.Running.Ended(1));
+        int stalledMs = ScriptedLeader.Running.FailoverAfterMs;
+
+        await script.HearAsync(
+            script.Promise(1, 100) with { Role = ServerRole.Primary, StalledMs = stalledMs },
+            script.Promise(2, 100), script.Promise(3, 100));
+
+        Assert.Equal((EpochPhase.Promoting, 2), (script.State.Phase, script.State.Primary));
     }
 
     private static Task<DatabaseAnswer> HearStallAsync(ScriptedLeader script, int leftMs) =>
