@@ -105,6 +105,23 @@ public sealed class FileTests : IDisposable
         Assert.Equal(text, File.ReadAllText($"{witness.Home}/cluster.conf"));
     }
 
+    // No operation has all of these fields at once.
+    [Fact]
+    public void The_fields_that_release_1_3_adds_to_the_journal_are_read_and_written_alike()
+    {
+        var server = new LocalServer($"{_directory}/data", _directory);
+        Directory.CreateDirectory(server.Home);
+        File.Copy($"{Golden}/setup-1.3.json", Journal.PathOf(server));
+
+        var journal = Journal.Read(server)!;
+        journal.Save();
+
+        Assert.Equal(FormerRole.Member, journal.Progress.Former!.Role);
+        using var golden = JsonDocument.Parse(File.ReadAllText($"{Golden}/setup-1.3.json"));
+        using var written = JsonDocument.Parse(File.ReadAllText(Journal.PathOf(server)));
+        Assert.True(JsonElement.DeepEquals(golden.RootElement, written.RootElement));
+    }
+
     [Fact]
     public void The_files_of_release_1_2_are_read_and_written_alike()
     {

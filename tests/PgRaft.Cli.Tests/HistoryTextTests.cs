@@ -1,7 +1,6 @@
 // What "pgraft history" prints.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Cluster;
-using Xunit;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,6 +1,5 @@
 // A primary whose disk hangs still asks for permits, and may be the Raft leader. Neither may delay
 // its replacement.
-using PgRaft.Core.Failover;
 
 using Xunit;
 
