@@ -43,16 +43,17 @@ public sealed partial class InitHintTests : ProgramTest
 
         Assert.Contains("Set PGUSER", (await site.TryRunAsync(site.Init, "PGUSER=app")).Output);
         RemoveNamedLine(await site.ExpectAsync(3, "for pgraft already", site.Init));
-        await RunNamedSqlAsync(site, await site.ExpectAsync(3, "roles of another", site.Init));
         RemoveNamedLine(await site.ExpectAsync(3, "pg_hba.conf has an error", site.Init));
         await RunNamedSqlAsync(site, await site.ExpectAsync(3, "no longer wait", site.Init));
-        RemoveNamedLine((await site.AwaitAsync(3, "would also change", site.Init)).Output);
+        await RunNamedSqlAsync(
+            site, (await site.AwaitAsync(3, "roles of another", site.Init)).Output);
+        RemoveNamedLine(await site.ExpectAsync(3, "would also change", site.Init));
         string hint = await site.ExpectAsync(3, "command line", site.Init);
         await site.PgCtlAsync("restart", "-o", Option().Match(hint).Value);
 
         await site.ExpectAsync(0, "pgraft join", site.Init);
 
-        await site.AwaitAsync(0, "takes writes", "status");
+        await site.SqlAsync("INSERT INTO t VALUES (2)");
         Assert.Equal($"{site.Home}/raft", await site.SqlAsync("SHOW pgraft.data_dir"));
     }
 
@@ -85,7 +86,8 @@ public sealed partial class InitHintTests : ProgramTest
         await JoinAsync(invitation);
         await first.SqlAsync("DROP EXTENSION pgraft; ALTER ROLE pgraft_replicator NOLOGIN");
         await first.ExpectAsync(0, "pgraft join", first.Init);
-        await first.AwaitAsync(0, "healthy", "status");
+        await JoinAsync(await first.JsonAsync("token"));
+        await first.AwaitHealthyAsync();
     }
 
     private static void RemoveNamedLine(string message)

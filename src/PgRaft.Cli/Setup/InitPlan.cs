@@ -305,14 +305,6 @@ internal sealed class InitPlan(
                         : $"instead, stop the server, and delete \"{directory}\"."),
                 places.Count > 0 ? PlacesOf(places) : null);
         }
-
-        if (ClusterRoles.HowToDrop(session) is { } statements)
-        {
-            throw new CommandException(
-                ExitCode.Refused, "this database has the roles of another cluster",
-                "If it is a copy, and no member of that cluster, connect to the database postgres "
-                    + $"and run in psql: {statements}");
-        }
     }
 
     private void Check(Membership membership, ServerControl control, bool isRunning)
@@ -342,6 +334,15 @@ internal sealed class InitPlan(
                     ExitCode.Refused, Loss,
                     $"{ByAdopt} If those standbys are gone, run in psql: ALTER SYSTEM SET "
                         + "synchronous_standby_names = ''; SELECT pg_reload_conf();"));
+        }
+
+        // Only now: while commits wait for standbys that are gone, these statements would hang.
+        if (ClusterRoles.HowToDrop(session) is { } statements)
+        {
+            throw new CommandException(
+                ExitCode.Refused, "this database has the roles of another cluster",
+                "If it is a copy, and no member of that cluster, connect to the database postgres "
+                    + $"and run in psql: {statements}");
         }
 
         CheckChanges(session, membership, settings);

@@ -38,7 +38,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         output.Result(
             new JsonObject { ["removed"] = journal.Membership.Member.NodeId },
             journal.Progress.IsLastMember
-                ? "This server runs without pgraft, and without the settings of pgraft.conf."
+                ? "This server runs without pgraft, and without the TLS that pgraft had set up."
                 : $"This server is removed and stopped. Its data is still in {server.Data}, as a "
                     + "standby that follows nobody; delete it when you no longer need it.");
         return ExitCode.Done;
@@ -89,8 +89,12 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
     private void Clean()
     {
         Control.Stop();
+        if (Server.Major is not null)
+        {
+            Files.Edit(Server.AutoConf, WithoutPgraft);
+        }
+
         Configuration.Remove();
-        Files.Edit(Server.AutoConf, text => ConfigText.Filter(text, n => !IsWrittenByPgraft(n)));
         Files.Delete($"{Server.Data}/pgraft_refuses_pg_rewind");
         if (Server.Major is not null && Configuration.Current(Libraries) is var libraries
             && ClusterSettings.ListsPgraft(libraries))
@@ -101,6 +105,21 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
                 ConfigText.Filter(text, name => name != Libraries),
                 Files.AsBytes(ConfigText.Line(Libraries, string.Join(',', others).Trim()))));
         }
+    }
+
+    // What pgraft.conf has set for PostgreSQL itself stays: clients need the address and the port,
+    // and a standby does not start with lower limits. pgraft's certificate is deleted.
+    private string WithoutPgraft(string altered)
+    {
+        string own = Files.AsBytes(Files.Read(Configuration.OwnFile));
+        string[] present = [.. ConfigText.NamesOf(altered)];
+        bool losesTls = ConfigText.Filter(own, name => name == "ssl_cert_file")
+            .Contains(Files.AsBytes(Server.Home), StringComparison.Ordinal);
+        string kept = ConfigText.Filter(
+            own,
+            name => name is not ("" or Libraries or "include_if_exists") && !present.Contains(name)
+                && !(losesTls && name is "ssl" or "ssl_cert_file" or "ssl_key_file"));
+        return ConfigText.Filter(ConfigText.Append(altered, kept), n => !IsWrittenByPgraft(n));
     }
 
     private void StartAlone()
