@@ -49,7 +49,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft.get_findings()'), ('pgraft.get_leadership_changes()'),
 	('pgraft.get_cluster()'), ('pgraft.get_failover()'), ('pgraft.get_failover_state()'),
 	('pgraft.get_database()'), ('pgraft.get_failover_history()'), ('pgraft.get_zones()'),
-	('pgraft.why_needed(2)'),
+	('pgraft.why_needed(2)'), ('pgraft_change_config(''{"work_mem": "8MB"}'')'),
 	('pgraft_switchover(2)'), ('pgraft_failover(true)'),
 	('pgraft_maintenance(''1 min'')'), ('pgraft_configure_failover(''sync'')'),
 	('pgraft_set_config(''work_mem'', ''8MB'')'), ('pgraft_begin_restart()'), ('pgraft.get_config()'),
