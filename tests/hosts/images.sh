@@ -2,13 +2,19 @@
 # The root file system of a Debian release with PostgreSQL, and pgraft's package for it.  Sourced by
 # run.sh, which sets CODENAME, MAJOR, IMAGE and WORK.  Both come from this machine's mirror of Debian.
 
-# The line of a sources.list for the release.
-image_source()
+# label of an archive, suite: a line of a sources.list.
+source_line()
 {
     local mirror
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | head -n 1)
-    [ -n "$mirror" ] || die "apt knows no mirror of Debian; run apt-get update"
-    printf 'deb %s %s main\n' "$mirror" "$CODENAME"
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Label: $1" | sed -n 1p)
+    [ -z "$mirror" ] || printf 'deb %s %s main\n' "$mirror" "$2"
+}
+
+# With the security updates, because the package needs the minor release that it was built with.
+image_sources()
+{
+    source_line Debian "$CODENAME"
+    source_line Debian-Security "$CODENAME-security"
 }
 
 make_image()
@@ -19,7 +25,7 @@ make_image()
     rm -rf -- "$new"
     mkdir -p "$(dirname "$IMAGE")"
     mirror_options >"$WORK/apt.conf"
-    image_source | unshare --mount mmdebstrap --quiet --mode=root --variant=apt --aptopt="$WORK/apt.conf" \
+    image_sources | unshare --mount mmdebstrap --quiet --mode=root --variant=apt --aptopt="$WORK/apt.conf" \
         --dpkgopt=force-unsafe-io --include="systemd-sysv,dbus,sudo,procps,iproute2,postgresql-$MAJOR" \
         "$CODENAME" "$new" - >&2
 

@@ -66,8 +66,10 @@ await_healthy()
     await 180 on "${1:-1}" 'pgraft status'
 }
 
+# Host 1 may be restarting, as it does after it has handed over.
 primary_host()
 {
+    await_healthy
     sql 1 "SELECT substring(address FROM '^10.0.1.1(.)') FROM pgraft.cluster WHERE role = 'primary'"
 }
 
@@ -159,7 +161,7 @@ step_the_other_commands_of_the_readme_work()
     grep -o 'postgresql://.*' <<<"$output" >"$WORK/uri"
     write 2
     run_without_warning 1 "$(command_of README.md 'pgraft switchover')"
-    [ "$(primary_host)" != 1 ] || fail "Host 1 is still the primary."
+    [[ $(primary_host) == [23] ]] || fail "No other host is the primary."
     write 1
     await_healthy
 }
