@@ -32,7 +32,7 @@ install_missing_tools()
 {
     local package major
     local -a missing=()
-    for package in dpkg-dev debhelper postgresql-server-dev-all zlib1g-dev lintian; do
+    for package in build-essential debhelper postgresql-server-dev-all zlib1g-dev lintian; do
         is_installed "$package" || missing+=("$package")
     done
     for major in $PG_SUPPORTED_VERSIONS; do

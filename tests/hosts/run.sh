@@ -70,6 +70,7 @@ run_release()
     [ -n "$MAJOR" ] || die "there is no release $1, only: ${!MAJOR_OF[*]}"
     make_image
     PACKAGE=${PGRAFT_PACKAGE:-$(make_package)}
+    [ -f "$PACKAGE" ] || die "there is no package for $CODENAME"
     for step in "${STEPS[@]}"; do
         if [ -n "$has_failed" ]; then
             skipped+=1
