@@ -285,7 +285,7 @@ public static class LeaderDecision
             .ThenBy(m => m.IsDelayed)
             .ThenBy(m => state.Mode == SyncMode.Async ? 0 : m.MissingSlots)
             .ThenBy(m => m.IsSlow)
-            .ThenByDescending(m => m.CoveredLsn)
+            .ThenByDescending(m => RankOfWal(state, reported, m))
             .ThenByDescending(m => m.IsReady)
             .ThenBy(m => m.MissingSlots)
             .ThenByDescending(m => m.IsRestarted && m.NodeId == state.Primary)
@@ -300,6 +300,15 @@ public static class LeaderDecision
             ? Wait("no server that may be promoted is known to have all acknowledged commits")
             : new LeaderAction(LeaderStep.Appoint, QuorumChoice.First(state, seen, next.NodeId));
     }
+
+    // A primary that has crashed can leave half a record with its standbys. That is no commit, and
+    // no reason to replace it.
+    private static ulong RankOfWal(
+        FailoverState state, MemberObservation[] reported, MemberObservation candidate) =>
+        candidate.IsRestarted && candidate.NodeId == state.Primary
+            && reported.All(m => m.Report!.Value.AgreedLsn <= candidate.Report!.Value.AgreedLsn)
+            ? reported.Max(m => m.CoveredLsn)
+            : candidate.CoveredLsn;
 
     // Reports that cover all commits are promises to confirm no more, so the permit only lets
     // sessions read. What they read is current until the next primary is registered.

@@ -120,6 +120,25 @@ public sealed class DelayScenarios
     }
 
     [Theory]
+    [InlineData(50, 1)]
+    [InlineData(60, 2)]
+    public void Half_a_record_is_no_reason_to_replace_a_primary_that_has_restarted(
+        ulong agreedLsn, int appointed)
+    {
+        var vacant = Start().State! with { Epoch = 2, Phase = EpochPhase.Vacant };
+
+        var action = LeaderDecision.Next(vacant, new LeaderObservations(
+            0, 0,
+            [
+                new() { NodeId = 1, HeardMs = 0, Report = new(2, 50), IsRestarted = true },
+                new() { NodeId = 2, HeardMs = 0, Report = new(2, agreedLsn), ReceivedLsn = 82 },
+                new() { NodeId = 3, HeardMs = 0, Report = new(2, 50) },
+            ]));
+
+        Assert.Equal(appointed, action.Quorum!.Primary);
+    }
+
+    [Theory]
     [InlineData("", 82)]
     [InlineData("a later timeline begins within it", 0)]
     [InlineData("a restarted primary has written over it", 0)]
