@@ -219,6 +219,7 @@ extern void pgraft_check_struct_sizes(void);
 
 /* ---- spawn.c ---- */
 
+extern void pgraft_keep_environment(void);
 extern int	pgraft_spawn(char *const arguments[], pid_t *child);
 
 /* ---- role.c ---- */

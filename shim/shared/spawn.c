@@ -11,7 +11,24 @@
 
 #include <spawn.h>
 
+#include "utils/memutils.h"
+
 extern char **environ;
+
+/* NULL = commands get the present one. */
+static char **kept_environment = NULL;
+
+/* Commands get the environment as it is now, whatever this process changes for itself later. */
+void
+pgraft_keep_environment(void)
+{
+	size_t		count = 0;
+
+	while (environ[count] != NULL)
+		count++;
+	kept_environment = MemoryContextAlloc(TopMemoryContext, (count + 1) * sizeof(char *));
+	memcpy(kept_environment, environ, (count + 1) * sizeof(char *));
+}
 
 int
 pgraft_spawn(char *const arguments[], pid_t *child)
@@ -27,7 +44,8 @@ pgraft_spawn(char *const arguments[], pid_t *child)
 	(void) posix_spawnattr_setsigmask(&attributes, &signals);
 	(void) posix_spawnattr_setflags(&attributes,
 									POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-	error = posix_spawnp(child, arguments[0], NULL, &attributes, arguments, environ);
+	error = posix_spawnp(child, arguments[0], NULL, &attributes, arguments,
+						 kept_environment != NULL ? kept_environment : environ);
 	(void) posix_spawnattr_destroy(&attributes);
 	return error;
 }

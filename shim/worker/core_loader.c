@@ -200,6 +200,18 @@ find_library(char *path, size_t path_bytes)
 }
 
 /*
+ * Members trust only their own authority, but the runtime would read all of the system's before
+ * its first certificate, which is most of a worker's start.  The role command keeps them.
+ */
+static void
+hide_system_authorities(void)
+{
+	pgraft_keep_environment();
+	(void) setenv("SSL_CERT_FILE", "/dev/null", 1);
+	(void) setenv("SSL_CERT_DIR", "/dev/null", 1);
+}
+
+/*
  * Loads and checks the core.  The caller has blocked the signals.
  */
 bool
@@ -216,6 +228,7 @@ pgraft_core_load(PgraftCore *core, char *error, size_t error_bytes)
 				 strerror(errno));
 		return false;
 	}
+	hide_system_authorities();
 	find_library(path, sizeof(path));
 	library = dlopen(path, RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
 	if (library == NULL)

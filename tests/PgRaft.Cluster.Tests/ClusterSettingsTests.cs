@@ -310,8 +310,10 @@ public sealed class ClusterSettingsTests : ServerTest
             () => $"{server.DataDirectory}/../role" is var file && File.Exists(file)
                 && File.ReadAllText(file) == $"{role} %r\n");
 
+        // The worker hides the system's authorities from itself, and must not from the command.
         await SetAsync(
-            first, "pgraft.role_change_command", "! mkdir ../tried && echo %r %%r >../role");
+            first, "pgraft.role_change_command",
+            "! mkdir ../tried && [ \"$SSL_CERT_DIR\" != /dev/null ] && echo %r %%r >../role");
         await Task.WhenAll(ToldAsync(first, "primary"), ToldAsync(second, "standby"));
         await first.StopAsync();
         await ToldAsync(first, "fenced");
