@@ -127,7 +127,10 @@ public sealed class BackupPageTests
 
             // Without a backup of the cluster's state.
             Lose(1), Lose(2), Restore(1), Waits(1),
-            Do(1, "SELECT pgraft_init()"), Do(1, "SELECT pg_promote()"),
+            Do(1, "SELECT pgraft_init()"),
+
+            // The promotion can end this session before it answers.
+            Do(1, "SELECT pg_promote() WHERE pg_is_in_recovery()"),
             Shows(1, Members, "1|primary|"),
             Shows(1, "INSERT INTO kept VALUES ('first') RETURNING row", "first"),
         ]),

@@ -202,8 +202,15 @@ internal sealed class HostPage : IAsyncDisposable
 
         if (kind.Groups[4].Success)
         {
-            await Poll.UntilAsync(
-                $"{place} prints\n{block.Output}", IsAsWrittenAsync, done => done, Patience);
+            try
+            {
+                await Poll.UntilAsync(
+                    $"{place} prints\n{block.Output}", IsAsWrittenAsync, done => done, Patience);
+            }
+            catch (TimeoutException e)
+            {
+                Assert.Fail($"{e.Message}\nIt has printed\n{printed}\n{await LogsAsync()}");
+            }
         }
         else
         {
