@@ -2,6 +2,7 @@
 // Threading: one thread; other hosts may join at the same time. Failure: CommandException.
 using System.Diagnostics;
 using System.Text.Json.Nodes;
+using Npgsql;
 using PgRaft.Cli.Cluster;
 using PgRaft.Core.Failover;
 
@@ -72,7 +73,7 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
         var goal = primary.Value("pg_current_wal_flush_lsn()");
         Wait.For(output, stallLimit, () =>
         {
-            using var own = cluster.Login!.Open(member.Server, Session.Patient);
+            using var own = OpenOwn(member);
 
             // A server that starts with all WAL counts none as received until there is more.
             var wal = own.Row(
@@ -169,4 +170,19 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
             WHERE node_id = $1::integer AND role = 'replica' AND coalesce(address = $2, true))
         """,
         member.NodeId, $"{member.Address}:{member.Port}");
+
+    // An adopted standby knows pgraft's role only once it has replayed its creation.
+    private Session OpenOwn(Member member)
+    {
+        try
+        {
+            return cluster.Login!.Open(member.Server, Session.Patient);
+        }
+        catch (CommandException e) when (e.SqlState == PostgresErrorCodes.InvalidPassword)
+        {
+            throw new CommandException(
+                ExitCode.Unavailable,
+                $"this server has not replayed the role {ReplicationLogin.Role} yet");
+        }
+    }
 }

@@ -126,10 +126,11 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
     }
 
     /// <param name="cluster">Has the primary.</param>
-    /// <param name="command">Takes the place of pg_basebackup.</param>
-    public void Copy(ClusterAccess cluster, CloneCommand? command)
+    /// <param name="options">A clone command takes the place of pg_basebackup.</param>
+    public void Copy(ClusterAccess cluster, SetupOptions options)
     {
-        using var primary = cluster.OpenPrimary();
+        var command = options.CloneCommand;
+        using var primary = Wait.Get(output, options.StallLimit, cluster.OpenPrimary);
         primary.Rows(
             "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE "
                 + "application_name = $1",

@@ -17,7 +17,7 @@ internal sealed class Join(Journal journal, SetupOptions options, Output output)
     public override IReadOnlyList<Step> Steps =>
     [
         new(Progress.Preparing, Prepare, Restore),
-        new(DataCopy.Copying, () => Data.Copy(Cluster, Options.CloneCommand), () => Data.Discard()),
+        new(DataCopy.Copying, () => Data.Copy(Cluster, Options), () => Data.Discard()),
         new(DataCopy.Placing, () => Data.Place(), TakeCopyBack),
         new(Starting, Start, Step.Nothing) { Check = RequireCopy },
         AddingStep,

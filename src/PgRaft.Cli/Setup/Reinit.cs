@@ -20,7 +20,7 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
     public override IReadOnlyList<Step> Steps =>
     [
         new(Progress.Preparing, () => Data.SetAside(), () => Data.PutOldBack()),
-        new(DataCopy.Copying, () => Data.Copy(Cluster, Options.CloneCommand), () => Data.Discard()),
+        new(DataCopy.Copying, () => Data.Copy(Cluster, Options), () => Data.Discard()),
         new(DataCopy.Placing, () => Data.Place()),
         new(Starting, Start),
     ];
