@@ -67,7 +67,9 @@ public sealed class ConfigurationTests : ProgramTest
         Assert.DoesNotContain("pending restart", findings);
 
         // Without pgraft it is a standby still, and only its files can tell the cause.
-        await first.PgCtlAsync("restart");
+        // With lower limits than the primary's it would not start.
+        await first.PgCtlAsync(
+            "restart", "-o", "-c max_connections=110 -c max_worker_processes=12");
         Assert.Equal("t", await first.SqlAsync("SELECT pg_is_in_recovery()"));
         await first.AwaitAsync(6, "postgresql.conf no longer includes it", "check");
         Edit(first, "postgresql.conf", text => $"{text}{Include}\n");

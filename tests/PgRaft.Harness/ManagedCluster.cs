@@ -211,7 +211,8 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
         }
     }
 
-    private Task PauseFailoverAsync(string interval) => Poll.UntilAsync(
+    /// <summary>While hosts join; "NULL" resumes.</summary>
+    internal Task PauseFailoverAsync(string interval) => Poll.UntilAsync(
         $"maintenance for {interval}",
         () => Servers[1].ScalarAsync<bool>(
             $"SELECT count(*) = 1 FROM pgraft_maintenance({interval})"));

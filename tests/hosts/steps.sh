@@ -147,6 +147,9 @@ step_three_commands_of_the_readme_make_a_cluster_without_a_warning()
         run "$host" "! ls -d /var/lib/postgresql/$MAJOR/main.old.*"
     done
     await_healthy
+
+    # Copies on a small machine can make round trips so long that they are a finding for a while.
+    await 120 on 2 'pgraft check'
     run_without_warning 2 'pgraft check'
     printed 'No findings'
     require_units 1 2 3

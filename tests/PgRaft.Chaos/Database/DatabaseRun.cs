@@ -45,6 +45,7 @@ internal sealed class DatabaseRun(
             placeOf: hosts.PlaceOf, walDiskOf: hosts.WalDiskOf, hasDefaults: true);
         using var witness = !options.HasWitness ? null : new WitnessNode(
             await TestRun.NewDirectoryAsync("witness"), hosts.PlaceOf(options.Nodes));
+        await cluster.PauseFailoverAsync("'10 min'");
         await (witness?.JoinAsync(cluster.Program!) ?? Task.CompletedTask);
         await using var replicas = new TestCluster();
         foreach (int id in Enumerable.Range(options.Nodes + 1, options.Replicas))
@@ -54,6 +55,7 @@ internal sealed class DatabaseRun(
                 hosts.PlaceOf(id));
         }
 
+        await cluster.PauseFailoverAsync("NULL");
         await Poll.UntilAsync("the mode is set", () => cluster.Servers[1].ScalarAsync<bool>(
             $"SELECT pgraft_configure_failover('{options.Database}')"));
 

@@ -84,7 +84,14 @@ internal sealed class RestoreCheck(WalArchive archive, TestServer backup, string
         await File.WriteAllTextAsync(Path.Combine(backup.DataDirectory, "recovery.signal"), "");
 
         // It is no member. Its own settings take the place of postgresql.auto.conf.
-        await File.WriteAllTextAsync(backup.MemberSettingsFile, "");
+        // It keeps the limits, without which a hot standby stops replaying.
+        await File.WriteAllLinesAsync(
+            backup.MemberSettingsFile,
+            [
+                .. File.ReadAllLines(backup.MemberSettingsFile)
+                    .Where(line => line.StartsWith("max_", StringComparison.Ordinal)),
+            ]);
+        backup.Settings.Remove("max_connections");
         backup.Settings["shared_preload_libraries"] = "''";
         backup.Settings["shared_buffers"] = "128MB";
         backup.Settings["restore_command"] = archive.RestoreCommand;
