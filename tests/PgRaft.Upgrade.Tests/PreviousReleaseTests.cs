@@ -29,11 +29,12 @@ public sealed class PreviousReleaseTests : ServerTest
         await UpgradeAsync(cluster, load, third);
         await third.ExecuteAsync("SET pgraft.read_consistency = current; TABLE probe");
         await RunAsync(third, "takes writes", "status");
-        await RunAsync(third, "in force", "config", "set", "work_mem=5MB");
+        await SetAsync(cluster, third, leader: second, "runs release 1.2");
         await FailOverAsync(cluster, load, primary: third, leader: first);
         await UpgradeAsync(cluster, load, second);
         await FailOverAsync(cluster, load, primary: first, leader: second);
         await MakePrimaryAsync(cluster, first);
+        await SetAsync(cluster, third, leader: second, "in force");
         await UpgradeAsync(cluster, load, first);
 
         var primary = await cluster.SettledAsync(Patience);
@@ -122,6 +123,18 @@ public sealed class PreviousReleaseTests : ServerTest
         primary.FindPostmaster();
         await cluster.SettledAsync(Patience);
     }
+
+    // Only a leader of the new release takes a change that a server has tried.
+    private static Task<CommandResult> SetAsync(
+        ManagedCluster cluster, TestServer server, TestServer leader, string answer) =>
+        Poll.UntilAsync(
+            $"pgraft config set prints \"{answer}\"",
+            async () =>
+            {
+                await cluster.MakeLeaderAsync(leader);
+                return await ProgramSetup.TryRunAsync(server, "config", "set", "work_mem=5MB");
+            },
+            result => result.Output.Contains(answer, StringComparison.Ordinal), Patience);
 
     // While the cluster is mixed, status has a warning about the versions.
     private static Task<CommandResult> RunAsync(
