@@ -137,7 +137,8 @@ set_up_with_the_program()
     $join -D "$etc/p6"
     ! pgraft status || fail "one of several servers was guessed"
     ! compgen -G "/var/lib/postgresql/$MAJOR/*.old.*" || fail "unused data is left"
-    equal "settings" "$(sql 6 "SELECT i, current_setting('max_connections') FROM t")" '7|123'
+    # init has added ten connections for pgraft.
+    equal "settings" "$(sql 6 "SELECT i, current_setting('max_connections') FROM t")" '7|133'
     equal "the replaced database's archive" "$(sql 6 'SHOW archive_mode')" off
     equal "mode" "$(stat -c %a "$etc/p6/pgraft.conf")" 640
     equal "servers that any user sees" "$(runuser -u nobody -- pg_lsclusters -h | wc -l)" 3
