@@ -159,7 +159,7 @@ public sealed class ClusterSettingsTests : ServerTest
         await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
         await File.AppendAllTextAsync(file, "host all all samenet trsut\n", token);
 
-        await primary.KillAsync();
+        await KillAfterCommitAsync(primary);
         await primary.StartAsync();
         await Poll.UntilAsync(
             "the standby waits", () => Task.FromResult(standby.Log()),
@@ -180,7 +180,7 @@ public sealed class ClusterSettingsTests : ServerTest
         await SetAsync(primary, "max_files_per_process", "999");
         await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
 
-        await primary.KillAsync();
+        await KillAfterCommitAsync(primary);
         await primary.StartAsync();
 
         await AllShowAsync(cluster, "max_connections", "300");
@@ -321,6 +321,13 @@ public sealed class ClusterSettingsTests : ServerTest
         await ToldAsync(next, "primary");
         await cluster.Servers.Running().First(s => s != next).KillAsync();
         await ToldAsync(next, "fenced");
+    }
+
+    // The commit flushes all WAL. A standby with half a record more may take over.
+    private static async Task KillAfterCommitAsync(TestServer primary)
+    {
+        await primary.ExecuteAsync("INSERT INTO probe VALUES (1)");
+        await primary.KillAsync();
     }
 
     private static Task SetAsync(TestServer server, string name, string? value) => Poll.UntilAsync(

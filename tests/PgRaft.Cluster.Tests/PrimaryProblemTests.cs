@@ -47,7 +47,10 @@ public sealed class PrimaryProblemTests : ServerTest
         {
             Assert.Equal(old, await cluster.PrimaryAsync());
             await using var client = await old.OpenAsync();
-            int backend = await client.ScalarAsync<int>("SELECT pg_backend_pid()");
+
+            // The commit flushes all WAL. A standby with half a record more may take over at once.
+            int backend = await client.ScalarAsync<int>(
+                "INSERT INTO probe VALUES (1) RETURNING pg_backend_pid()");
             ServerProcesses.Kill(backend);
             await Poll.UntilAsync(
                 "the server has crashed", () => !ServerProcesses.Exists(backend));
