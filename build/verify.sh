@@ -214,7 +214,8 @@ check_c_warnings()
     local include file bad=0
     include=$("$PG_CONFIG" --includedir-server) || return 1
     for file in $(sources '*.c' -- shim); do
-        gcc -std=gnu99 -O2 -Wall -Wextra -Werror -Wno-unused-parameter -Wno-sign-compare \
+        # On Linux, PGXS defines _GNU_SOURCE for every extension.
+        gcc -std=gnu99 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -Wno-unused-parameter -Wno-sign-compare \
             -Wno-missing-field-initializers -fsyntax-only -I"$include" -Ishim -idirafter shim/stand-ins "$file" || bad=1
     done
     return "$bad"
