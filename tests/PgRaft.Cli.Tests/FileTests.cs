@@ -50,6 +50,7 @@ public sealed class FileTests : IDisposable
     }
 
     [Fact]
+    [Trait("Category", "slow")]
     public void A_control_file_with_a_wrong_checksum_has_no_system_identifier()
     {
         Directory.CreateDirectory($"{_directory}/global");
