@@ -13,7 +13,7 @@ public sealed class AbandonedTimelineTests : ServerTest
     public async Task A_standby_follows_a_primary_that_took_the_number_of_an_abandoned_timeline(
         int bytesAhead)
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
         await standby.StopAsync();
@@ -39,7 +39,7 @@ public sealed class AbandonedTimelineTests : ServerTest
     [Fact]
     public async Task A_standby_starts_with_a_checkpoint_of_its_own_past_a_fork_that_it_knows()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[3];
         string signal = Path.Combine(standby.DataDirectory, "standby.signal");

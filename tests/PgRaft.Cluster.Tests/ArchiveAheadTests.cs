@@ -101,7 +101,7 @@ public sealed class ArchiveAheadTests : ServerTest
     // No other server takes over while the primary starts.
     private async Task<ManagedCluster> StartAsync(int size = 3)
     {
-        var cluster = await ManagedCluster.StartAsync(size, server => _archive.Configure(server));
+        var cluster = await ManagedCluster.ByHandAsync(size, server => _archive.Configure(server));
         Keep(cluster.Servers);
         await cluster.Servers[1].ExecuteAsync("SELECT pgraft_maintenance('1 hour')");
         return cluster;

@@ -123,7 +123,7 @@ public sealed class ArchivedWalTests : ServerTest
     [Fact]
     public async Task A_slow_restore_command_keeps_no_server_from_following()
     {
-        var cluster = await ManagedCluster.StartAsync(configure: s => _archive.Configure(s));
+        var cluster = await ManagedCluster.ByHandAsync(configure: s => _archive.Configure(s));
         Keep(cluster.Servers);
         foreach (var server in cluster.Servers.Servers)
         {
@@ -169,7 +169,7 @@ public sealed class ArchivedWalTests : ServerTest
     [InlineData(false)]
     public async Task A_former_primary_whose_member_is_replaced_is_rewound(bool hasCheckpoint)
     {
-        var cluster = await ManagedCluster.StartAsync(configure: s => _archive.Configure(s));
+        var cluster = await ManagedCluster.ByHandAsync(configure: s => _archive.Configure(s));
         Keep(cluster.Servers);
         var old = cluster.Servers[1];
         await using (var connection = await old.OpenAsync())
@@ -205,7 +205,7 @@ public sealed class ArchivedWalTests : ServerTest
     [Fact]
     public async Task A_former_primary_still_starts_when_its_successor_is_gone_before_the_rewind()
     {
-        var cluster = await ManagedCluster.StartAsync(configure: s => _archive.Configure(s));
+        var cluster = await ManagedCluster.ByHandAsync(configure: s => _archive.Configure(s));
         Keep(cluster.Servers);
         var old = cluster.Servers[1];
         await old.KillAsync();
@@ -257,7 +257,7 @@ public sealed class ArchivedWalTests : ServerTest
     // Node 1 archives, node 2 is to replace it, and node 3 restores.
     private async Task<ManagedCluster> StartAsync()
     {
-        var cluster = await ManagedCluster.StartAsync(configure: server =>
+        var cluster = await ManagedCluster.ByHandAsync(configure: server =>
         {
             server.Settings["pgraft.failover_priority"] = server.NodeId == 2 ? "2" : "1";
             _archive.Configure(server, isArchiving: server.NodeId == 1);

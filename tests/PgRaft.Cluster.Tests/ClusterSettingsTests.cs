@@ -345,7 +345,7 @@ public sealed class ClusterSettingsTests : ServerTest
 
     private async Task<ManagedCluster> StartAsync(int size = 3)
     {
-        var cluster = await ManagedCluster.StartAsync(size);
+        var cluster = await ManagedCluster.ByHandAsync(size);
         Keep(cluster.Servers);
         return cluster;
     }

@@ -66,7 +66,7 @@ public sealed class CommitGateTests : ServerTest
     public async Task A_commit_that_no_standby_has_is_neither_acknowledged_nor_shown()
     {
         // In sync the primary could continue alone.
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await primary.ExecuteAsync(
@@ -110,7 +110,7 @@ public sealed class CommitGateTests : ServerTest
     [Trait("Category", "slow")]
     public async Task Nor_is_it_shown_to_a_statement_that_has_waited_for_its_lock()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await primary.ExecuteAsync(
@@ -172,7 +172,7 @@ public sealed class CommitGateTests : ServerTest
 
     private async Task<TestServer> AloneAsync()
     {
-        var cluster = await ManagedCluster.LayOutAsync(
+        var cluster = await ManagedCluster.StartAsync(
             size: 1, configure: s => s.Settings["max_prepared_transactions"] = "5");
         Keep(cluster.Servers);
 

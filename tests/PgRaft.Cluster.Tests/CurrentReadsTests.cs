@@ -167,7 +167,7 @@ public sealed class CurrentReadsTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_standby_that_has_diverged_is_refused()
     {
-        var cluster = await ManagedCluster.StartAsync(size: 5, prepare: PrepareAsync);
+        var cluster = await ManagedCluster.ByHandAsync(size: 5, prepare: PrepareAsync);
         Keep(cluster.Servers);
         var (old, ahead) = (cluster.Servers[1], cluster.Servers[5]);
         await old.ExecuteAsync("SELECT pgraft_configure_failover('sync', 2, '1 min')");
@@ -264,7 +264,7 @@ public sealed class CurrentReadsTests : ServerTest
         var (certificate, key) = authority.Issue("server");
         await Command.GiveToServerUserAsync(certificate);
         await Command.GiveToServerUserAsync(key);
-        var cluster = await ManagedCluster.StartAsync(prepare: PrepareAsync, configure: server =>
+        var cluster = await ManagedCluster.ByHandAsync(prepare: PrepareAsync, configure: server =>
         {
             server.Settings["max_standby_streaming_delay"] = "-1";
             server.Settings["ssl"] = "on";

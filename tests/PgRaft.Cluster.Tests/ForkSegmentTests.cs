@@ -12,7 +12,7 @@ public sealed class ForkSegmentTests : ServerTest
     [Fact]
     public async Task A_standby_with_only_the_beginning_of_that_segment_starts_and_follows()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (old, next, standby) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
         await old.ExecuteAsync("INSERT INTO probe SELECT generate_series(1, 5000)");

@@ -15,7 +15,7 @@ public sealed class LargeDatabaseTests : ServerTest
     [Fact]
     public async Task Servers_are_copied_replaced_and_rewound_under_load()
     {
-        var cluster = await ManagedCluster.StartAsync(configure: server =>
+        var cluster = await ManagedCluster.ByHandAsync(configure: server =>
         {
             server.Settings["fsync"] = "on";
             server.Settings["shared_buffers"] = "512MB";

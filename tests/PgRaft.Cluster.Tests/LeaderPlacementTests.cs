@@ -8,7 +8,7 @@ public sealed class LeaderPlacementTests : ServerTest
     [Fact]
     public async Task The_primary_hands_leadership_over_and_still_changes_members()
     {
-        var cluster = await ManagedCluster.LayOutAsync(4, hasDefaults: true);
+        var cluster = await ManagedCluster.StartAsync(4, hasDefaults: true);
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await Poll.UntilAsync("another leads", async () => await primary.LeaderAsync() > 1);

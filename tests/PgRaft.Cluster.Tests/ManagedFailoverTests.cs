@@ -137,7 +137,7 @@ public sealed class ManagedFailoverTests : ServerTest
 
     private async Task<ManagedCluster> ClusterAsync()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         return cluster;
     }

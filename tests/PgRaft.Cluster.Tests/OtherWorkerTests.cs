@@ -11,7 +11,7 @@ public sealed class OtherWorkerTests : ServerTest
     public async Task A_worker_outlasts_a_lost_majority_and_is_back_after_two_switchovers()
     {
         string directory = Path.GetDirectoryName(await OtherExtension.BuildAsync("idle_worker"))!;
-        var cluster = await ManagedCluster.LayOutAsync(configure: server =>
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             server.Settings["dynamic_library_path"] = $"'$libdir:{directory}'";
             server.Settings["shared_preload_libraries"] = "'pgraft,idle_worker'";

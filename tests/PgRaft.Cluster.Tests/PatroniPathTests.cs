@@ -14,7 +14,7 @@ public sealed class PatroniPathTests : ServerTest
     public async Task A_server_tells_when_it_started_and_that_a_setting_waits_for_a_restart()
     {
         int port = 0;
-        var cluster = await ManagedCluster.LayOutAsync(1, s => port = HttpPort.Open(s));
+        var cluster = await ManagedCluster.StartAsync(1, s => port = HttpPort.Open(s));
         Keep(cluster.Servers);
         var server = cluster.Servers[1];
         using var http = new HttpClient();

@@ -17,7 +17,7 @@ public sealed class PrimaryProblemTests : ServerTest
     public async Task A_primary_whose_disk_hangs_is_replaced_and_joins_when_it_is_back(bool walOnly)
     {
         var preload = await Preload.CreateAsync();
-        var cluster = await ManagedCluster.LayOutAsync(configure: s =>
+        var cluster = await ManagedCluster.StartAsync(configure: s =>
         {
             s.BinDirectory = s.NodeId == 1 ? preload.BinDirectory : s.BinDirectory;
             s.Settings["fsync"] = "on";
@@ -38,7 +38,7 @@ public sealed class PrimaryProblemTests : ServerTest
     [Fact]
     public async Task A_primary_that_crashes_again_and_again_hands_over()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var old = cluster.Servers[1];
         await old.ExecuteAsync("SELECT pgraft_configure_failover(failover_after => '1 min')");
@@ -97,7 +97,7 @@ public sealed class PrimaryProblemTests : ServerTest
 
     private async Task<ManagedCluster> WithWalOnAsync(SmallDisk disk)
     {
-        var cluster = await ManagedCluster.LayOutAsync(walDiskOf: id => id == 1 ? disk : null);
+        var cluster = await ManagedCluster.StartAsync(walDiskOf: id => id == 1 ? disk : null);
         Keep(cluster.Servers);
         return cluster;
     }

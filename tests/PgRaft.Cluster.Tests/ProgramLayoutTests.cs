@@ -1,4 +1,4 @@
-// The clusters of ManagedCluster.LayOutAsync stand in for those of the program, so they must have
+// The clusters of ManagedCluster.StartAsync stand in for those of the program, so they must have
 // what makes those different from a set-up by hand.
 using PgRaft.Cluster.Tests.Harness;
 
@@ -10,7 +10,7 @@ public sealed class ProgramLayoutTests : ServerTest
     [Trait("Category", "versions")]
     public async Task Members_use_tls_and_the_programs_role_and_the_program_finds_them_healthy()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
 
         Assert.Equal(

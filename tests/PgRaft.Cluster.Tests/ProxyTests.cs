@@ -21,7 +21,7 @@ public sealed class ProxyTests : ServerTest, IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         _directory = await TestRun.NewDirectoryAsync("proxy");
-        _cluster = await ManagedCluster.StartAsync(
+        _cluster = await ManagedCluster.ByHandAsync(
             configure: server => _ports[server.NodeId] = HttpPort.Open(server));
         Keep(_cluster.Servers);
     }

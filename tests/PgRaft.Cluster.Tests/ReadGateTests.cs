@@ -15,7 +15,7 @@ public sealed class ReadGateTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_replaced_primary_whose_worker_is_frozen_shows_no_old_data()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var old = cluster.Servers[1];
         await old.ExecuteAsync(
@@ -42,7 +42,7 @@ public sealed class ReadGateTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_late_permit_is_waited_for_and_none_is_needed_to_detach()
     {
-        var cluster = await ManagedCluster.LayOutAsync(size: 1);
+        var cluster = await ManagedCluster.StartAsync(size: 1);
         Keep(cluster.Servers);
         var server = cluster.Servers[1];
         await UntilItHasAPermitAsync(server);

@@ -15,7 +15,7 @@ public sealed class RecoveredDataTests : ServerTest
     public async Task Recovered_data_stays_until_it_is_discarded_and_its_target_counts_no_more()
     {
         var archive = new WalArchive();
-        var cluster = await ManagedCluster.LayOutAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => archive.Configure(s, isArchiving: s.NodeId == 1));
         Keep(cluster.Servers);
         var (primary, member) = (cluster.Servers[1], cluster.Servers[3]);
@@ -58,7 +58,7 @@ public sealed class RecoveredDataTests : ServerTest
     [Fact]
     public async Task A_new_primary_keeps_the_WAL_of_a_delayed_standby_that_has_not_connected()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (old, next, delayed) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
         delayed.Settings["recovery_min_apply_delay"] = "'1h'";

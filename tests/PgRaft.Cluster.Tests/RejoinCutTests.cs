@@ -41,7 +41,7 @@ public sealed class RejoinCutTests : ServerTest
         var (made, reason) = await LoopDisk.TryCreateAsync(megabytes: 1024, prefersXfs: false);
         Assert.SkipWhen(made is null, reason);
         using var disk = made;
-        var cluster = await ManagedCluster.StartAsync(
+        var cluster = await ManagedCluster.ByHandAsync(
             configure: server => server.Settings["fsync"] = server.NodeId == 2 ? "on" : "off",
             prepare: first => first.ExecuteAsync(
                 "CREATE TABLE t AS SELECT i FROM generate_series(1, 1000) i"),

@@ -49,7 +49,7 @@ public sealed class RejoinSafetyTests : ServerTest
     [Trait("Category", "versions")]
     public async Task Data_is_not_replaced_from_another_server_or_in_an_unfit_layout()
     {
-        var cluster = await ManagedCluster.StartAsync(
+        var cluster = await ManagedCluster.ByHandAsync(
             configure: s => s.Settings["pgraft.failover_priority"] = s.NodeId == 1 ? "1" : "0");
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
@@ -89,7 +89,7 @@ public sealed class RejoinSafetyTests : ServerTest
     [Trait("Category", "versions")]
     public async Task A_standby_takes_no_timeline_from_a_promoted_copy(int primaryId)
     {
-        var cluster = await ManagedCluster.StartAsync();
+        var cluster = await ManagedCluster.ByHandAsync();
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[primaryId], cluster.Servers[3]);
         var copy = await Standby.OfAsync(Keep(new TestCluster()), cluster.Servers[1], 5);
@@ -120,7 +120,7 @@ public sealed class RejoinSafetyTests : ServerTest
     [Trait("Category", "versions")]
     public async Task A_former_primary_with_many_open_savepoints_follows()
     {
-        var cluster = await ManagedCluster.StartAsync();
+        var cluster = await ManagedCluster.ByHandAsync();
         Keep(cluster.Servers);
         var (old, next) = (cluster.Servers[1], cluster.Servers[2]);
         await using var session = await old.OpenAsync();

@@ -148,7 +148,7 @@ public sealed class ReplicationSettingsTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_standby_logs_in_with_a_password_that_was_saved_with_a_line_break()
     {
-        var cluster = await ManagedCluster.StartAsync(
+        var cluster = await ManagedCluster.ByHandAsync(
             size: 2,
             configure: server =>
             {

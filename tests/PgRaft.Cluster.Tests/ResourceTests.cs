@@ -67,7 +67,7 @@ public sealed class ResourceTests : ServerTest, IClassFixture<SharedCluster>
     [Trait("Category", "long")]
     public async Task The_workers_of_an_idle_managed_database_use_no_more()
     {
-        var cluster = await ManagedCluster.StartAsync(hasDefaults: true);
+        var cluster = await ManagedCluster.ByHandAsync(hasDefaults: true);
         Keep(cluster.Servers);
         await Poll.UntilAsync(
             "another leads", async () => await cluster.Servers[1].LeaderAsync() > 1);

@@ -12,7 +12,7 @@ public sealed class RestartedPrimaryTests : ServerTest
     [Trait("Category", "versions")]
     public async Task It_goes_on_with_the_newest_data_and_is_copied_with_older()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var server = cluster.Servers[1];
         string snapshot = Path.Combine(await TestRun.NewDirectoryAsync("snapshot"), "data");

@@ -187,7 +187,7 @@ public sealed class RestoredDataTests : ServerTest
 
     private async Task<ManagedCluster> ManagedAsync()
     {
-        var cluster = await ManagedCluster.StartAsync();
+        var cluster = await ManagedCluster.ByHandAsync();
         Keep(cluster.Servers);
         return cluster;
     }

@@ -35,7 +35,7 @@ public sealed class RewindGapTests : ServerTest
     // Returns the former primary once it has the new one's rows.
     private async Task<TestServer> RejoinAsync(Action<TestServer> configure)
     {
-        var cluster = await ManagedCluster.LayOutAsync(configure: server =>
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB";
             configure(server);

@@ -31,7 +31,7 @@ public sealed class SecurityTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_new_managed_cluster_authenticates_its_members_without_any_set_up()
     {
-        var cluster = await ManagedCluster.StartAsync(size: 2);
+        var cluster = await ManagedCluster.ByHandAsync(size: 2);
         Keep(cluster.Servers);
         foreach (var server in cluster.Servers.Servers)
         {

@@ -135,7 +135,7 @@ public sealed class SwitchoverTests : ServerTest
 
     private async Task<ManagedCluster> ClusterAsync()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         return cluster;
     }

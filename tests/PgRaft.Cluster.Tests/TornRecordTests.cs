@@ -17,7 +17,7 @@ public sealed class TornRecordTests : ServerTest
     [Fact]
     public async Task A_record_that_only_page_headers_push_into_the_next_file_is_cut_off()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[3];
         await StopWithTornRecordAsync(cluster, standby, bytesBefore: 9 << 20);
@@ -35,7 +35,7 @@ public sealed class TornRecordTests : ServerTest
     public async Task A_standby_follows_nobody_between_the_cut_and_its_restart()
     {
         var preload = await Preload.CreateAsync();
-        var cluster = await ManagedCluster.LayOutAsync(configure: s =>
+        var cluster = await ManagedCluster.StartAsync(configure: s =>
             s.BinDirectory = s.NodeId == 2 ? preload.BinDirectory : s.BinDirectory);
         Keep(cluster.Servers);
         var (old, next, standby) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
@@ -59,7 +59,7 @@ public sealed class TornRecordTests : ServerTest
     [Fact]
     public async Task A_standby_restarts_also_after_a_cut_that_was_not_completed()
     {
-        var cluster = await ManagedCluster.LayOutAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[3];
         var (path, start) = await StopWithTornRecordAsync(cluster, standby);

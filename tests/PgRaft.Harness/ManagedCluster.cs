@@ -1,7 +1,7 @@
-// A cluster whose database pgraft keeps available. StartAsync sets it up by hand: a primary with
+// A cluster whose database pgraft keeps available. StartAsync makes it in the program's layout,
+// with TLS. InitAsync runs the program for each server, as the README does, which takes some
+// seconds longer. ByHandAsync sets it up without the program and without TLS: a primary with
 // standbys that were made the usual way, and replication management switched on while they run.
-// LayOutAsync does the same in the program's layout, with TLS. InitAsync runs the program for each
-// server, as the README does, which takes some seconds longer.
 //
 // Threading: one test drives it. Failure: what does not happen in time throws with what was
 // awaited.
@@ -24,7 +24,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     public ProgramSetup? Program { get; private set; }
 
     /// <summary>Makes it with "pgraft init" and "pgraft join". All else is as in
-    /// <see cref="StartAsync"/>.</summary>
+    /// <see cref="ByHandAsync"/>.</summary>
     public static Task<ManagedCluster> InitAsync(
         int size = 3, Action<TestServer>? configure = null,
         Func<TestServer, Task>? prepare = null, Func<int, ServerPlace>? placeOf = null,
@@ -55,7 +55,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     /// <param name="walDiskOf">Where its WAL lies; null is with its data.</param>
     /// <param name="hasDefaults">Otherwise failover_after is 3 s, which a machine that runs several
     /// clusters keeps more easily.</param>
-    public static Task<ManagedCluster> StartAsync(
+    public static Task<ManagedCluster> ByHandAsync(
         int size = 3, Action<TestServer>? configure = null,
         Func<TestServer, Task>? prepare = null,
         Func<TestServer, string[]>? copyOptions = null, Func<int, ServerPlace>? placeOf = null,
@@ -69,8 +69,8 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
         });
 
     /// <summary>Starts it in the program's layout, with TLS, at the cost of a set-up by hand. All
-    /// else is as in <see cref="StartAsync"/>.</summary>
-    public static Task<ManagedCluster> LayOutAsync(
+    /// else is as in <see cref="ByHandAsync"/>.</summary>
+    public static Task<ManagedCluster> StartAsync(
         int size = 3, Action<TestServer>? configure = null,
         Func<TestServer, Task>? prepare = null, Func<TestServer, string[]>? copyOptions = null,
         Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false) =>

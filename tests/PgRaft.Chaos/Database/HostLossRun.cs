@@ -62,7 +62,7 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
         var (network, reason) = await HostNetwork.TryCreateAsync(size);
         return network is null ? throw new InvalidOperationException(reason) : (
             network,
-            await ManagedCluster.StartAsync(
+            await ManagedCluster.ByHandAsync(
                 size, placeOf: network.PlaceOf, hasDefaults: true, configure: server =>
                 {
                     server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB";

@@ -27,7 +27,7 @@ internal sealed class PauseRun(
     public static async Task<int> RunAsync(int times, string output, Action<string> show)
     {
         // pg_rewind copies all of the primary's WAL, and each timeline leaves a file there.
-        await using var cluster = await ManagedCluster.StartAsync(
+        await using var cluster = await ManagedCluster.ByHandAsync(
             configure: server =>
                 server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB",
             hasDefaults: true);

@@ -24,7 +24,7 @@ internal static class ScatteredData
     public static async Task<ManagedCluster> StartAsync()
     {
         string first = "";
-        return await ManagedCluster.StartAsync(
+        return await ManagedCluster.ByHandAsync(
             configure: server =>
             {
                 server.Settings["pgraft.replication_conninfo"] =
