@@ -11,10 +11,8 @@
  */
 #include "replication/replication.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
-#include "common/file_perm.h"
 #include "postmaster/postmaster.h"
 #include "replication/syncrep.h"
 #include "slots/slots.h"
@@ -150,16 +148,13 @@ pgraft_restore_role(void)
 static void
 promote(PgraftDatabase *seen)
 {
-	int			fd;
-
 	/* The order of these files counts, and no second one may stay: see wal/restore.sh. */
 	pgraft_note_promotion();
 	if (PromoteIsTriggered() && pgraft_has_marker(PGRAFT_MARKER_PROMOTED))
 		return;
 
-	/* PostgreSQL's own file is only a signal, and need not outlive a power failure. */
-	fd = open(PROMOTE_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
-	if (fd < 0 || close(fd) != 0 || !pgraft_set_marker(PGRAFT_MARKER_PROMOTED) || kill(PostmasterPid, SIGUSR1) != 0)
+	if (!pgraft_create_unflushed(PROMOTE_FILE) || !pgraft_set_marker(PGRAFT_MARKER_PROMOTED) ||
+		kill(PostmasterPid, SIGUSR1) != 0)
 		refuse(seen, "cannot promote the server");
 }
 

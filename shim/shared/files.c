@@ -2,9 +2,9 @@
  * files.c
  *	  Reads and writes the shim's small files.
  *
- * What is written or removed stays so after a power failure, and a file is there as a whole or
- * not at all.  Only a name that does not exist is a missing file: many files are guards, and
- * one that cannot be read must not count as absent or empty.
+ * What is written or removed stays so after a power failure, unless the function's name says
+ * "unflushed", and a file is there as a whole or not at all.  Only a name that does not exist is a
+ * missing file: many files are guards, and one that cannot be read must not count as absent or empty.
  *
  * Threading: the main thread of any process.  Two processes never write one file at once.
  *
@@ -247,4 +247,19 @@ pgraft_remove_file(const char *path)
 	if (remove(path) == 0)
 		return flush_directory_of(path);
 	return is_missing(errno) || pgraft_file_failed("remove file", path);
+}
+
+/* For a file that only signals something, and need not outlive a power failure. */
+bool
+pgraft_create_unflushed(const char *path)
+{
+	int			fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, pg_file_create_mode);
+
+	return close_after(fd, fd >= 0 || errno == EEXIST) || pgraft_file_failed("create file", path);
+}
+
+bool
+pgraft_remove_unflushed(const char *path)
+{
+	return remove(path) == 0 || is_missing(errno) || pgraft_file_failed("remove file", path);
 }

@@ -36,6 +36,8 @@ extern bool pgraft_place_prepared_file(const char *path);
 extern void pgraft_discard_prepared_file(const char *path);
 extern bool pgraft_create_empty(const char *path);
 extern bool pgraft_remove_file(const char *path);
+extern bool pgraft_create_unflushed(const char *path);
+extern bool pgraft_remove_unflushed(const char *path);
 
 extern bool pgraft_file_failed(const char *action, const char *path);
 PGRAFT_NORETURN extern void pgraft_raise_file_error(const char *action, const char *path);

@@ -72,11 +72,20 @@ pgraft_write_marker(PgraftMarker marker, const char *text)
 							 markers[marker].place == IN_DATA_DIR ? PG_FILE_MODE_OWNER : pg_file_create_mode);
 }
 
+/* Every start decides this marker again, and flushing it would delay each change of the primary. */
+static bool
+is_unflushed(PgraftMarker marker)
+{
+	return marker == PGRAFT_MARKER_ARCHIVE_CLOSED;
+}
+
 /* Creates it empty, unless it exists. */
 bool
 pgraft_set_marker(PgraftMarker marker)
 {
-	return pgraft_create_empty(pgraft_marker_path(marker));
+	char	   *path = pgraft_marker_path(marker);
+
+	return is_unflushed(marker) ? pgraft_create_unflushed(path) : pgraft_create_empty(path);
 }
 
 bool
@@ -84,5 +93,5 @@ pgraft_remove_marker(PgraftMarker marker)
 {
 	char	   *path = pgraft_marker_path(marker);
 
-	return is_ignored(path) || pgraft_remove_file(path);
+	return is_ignored(path) || (is_unflushed(marker) ? pgraft_remove_unflushed(path) : pgraft_remove_file(path));
 }
