@@ -4,7 +4,8 @@
 #
 #   tests/hosts/run.sh [bookworm] [trixie]       (default: both; Debian 12 and 13)
 #
-# The steps in steps.sh are the life of one cluster, so a step that fails ends its release's run.
+# The steps in steps.sh are the life of one cluster, and adoption.sh has two more.  A step that fails
+# ends its cluster's life.  LIVES="STEPS STEPS_BY_HAND" chooses lives by the names of their lists.
 # UPTIME=600 lets the hosts run for so many seconds before pgraft is set up; without it they run until
 # autovacuum has been there.  KEEP=1 leaves the hosts of a failed run up until Enter is pressed.
 # Images are kept below PGRAFT_HOSTS_CACHE (default artifacts/hosts).  Needs root, and the built
@@ -15,6 +16,7 @@
 . "$PGRAFT_ROOT/tests/hosts/images.sh"
 . "$PGRAFT_ROOT/tests/hosts/hosts.sh"
 . "$PGRAFT_ROOT/tests/hosts/steps.sh"
+. "$PGRAFT_ROOT/tests/hosts/adoption.sh"
 
 readonly CACHE=${PGRAFT_HOSTS_CACHE:-$PGRAFT_ROOT/artifacts/hosts}
 declare -rA MAJOR_OF=([bookworm]=15 [trixie]=17)
@@ -63,15 +65,12 @@ run_step()
     [ -z "${KEEP:-}" ] || read -rp "The hosts are in $WORK. Enter removes them. " || :
 }
 
-run_release()
+# The name of a list of steps.
+run_life()
 {
     local step has_failed=
-    CODENAME=$1 MAJOR=${MAJOR_OF[$1]:-} IMAGE=$CACHE/$1
-    [ -n "$MAJOR" ] || die "there is no release $1, only: ${!MAJOR_OF[*]}"
-    make_image
-    PACKAGE=${PGRAFT_PACKAGE:-$(make_package)}
-    [ -f "$PACKAGE" ] || die "there is no package for $CODENAME"
-    for step in "${STEPS[@]}"; do
+    local -n steps=$1
+    for step in "${steps[@]}"; do
         if [ -n "$has_failed" ]; then
             skipped+=1
         else
@@ -79,6 +78,19 @@ run_release()
         fi
     done
     hosts_destroy
+}
+
+run_release()
+{
+    local life
+    CODENAME=$1 MAJOR=${MAJOR_OF[$1]:-} IMAGE=$CACHE/$1
+    [ -n "$MAJOR" ] || die "there is no release $1, only: ${!MAJOR_OF[*]}"
+    make_image
+    PACKAGE=${PGRAFT_PACKAGE:-$(make_package)}
+    [ -f "$PACKAGE" ] || die "there is no package for $CODENAME"
+    for life in ${LIVES:-STEPS STEPS_WITHOUT_PGRAFT STEPS_BY_HAND}; do
+        run_life "$life"
+    done
 }
 
 finish()
@@ -94,7 +106,7 @@ main()
     [ $# -gt 0 ] || set -- bookworm trixie
     if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
         say "hosts: only root can do this, and only on Debian"
-        printf '0 passed, 0 failed, %d skipped\n' $(($# * ${#STEPS[@]}))
+        printf '0 passed, 0 failed, %d skipped\n' $(($# * (${#STEPS[@]} + ${#STEPS_WITHOUT_PGRAFT[@]} + ${#STEPS_BY_HAND[@]})))
         return
     fi
     WORK=$(mktemp -d /var/tmp/pgraft-hosts.XXXXXX)

@@ -107,6 +107,13 @@ install_package()
     run "$1" "${command/-15-/-$MAJOR-}"
 }
 
+create_shop()
+{
+    sql 1 "CREATE ROLE shop LOGIN PASSWORD 'secret'"
+    sql 1 "CREATE DATABASE shop OWNER shop"
+    sql 1 "SET ROLE shop; CREATE TABLE orders (id serial)" -d shop
+}
+
 has_been_analyzed()
 {
     [ "$(sql "$1" "SELECT count(last_autoanalyze) > 0 FROM pg_stat_all_tables" -d template1)" = t ]
@@ -119,9 +126,7 @@ step_the_package_is_installed_on_hosts_that_have_been_running()
         host_new "$host"
         install_package "$host"
     done
-    sql 1 "CREATE ROLE shop LOGIN PASSWORD 'secret'"
-    sql 1 "CREATE DATABASE shop OWNER shop"
-    sql 1 "SET ROLE shop; CREATE TABLE orders (id serial)" -d shop
+    create_shop
     on 1 "echo 'host shop shop 10.0.1.0/24 scram-sha-256' >>/etc/postgresql/$MAJOR/main/pg_hba.conf"
     await 300 has_been_analyzed 2
     await 300 has_been_analyzed 3
