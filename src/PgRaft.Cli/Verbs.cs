@@ -111,10 +111,11 @@ internal sealed class Verbs(Output output)
             "history", "List changes of the primary, of the rules and of maintenance.", [],
             g => new Views(Cluster(g), output).History(), "history"),
         Verb(
-            "uri", "Print a connection string that finds the primary.", [Database, Standby],
-            g => new Views(Cluster(g), output).ConnectionUri(
-                g.GetRequiredValue(Database), g.GetValue(Standby)),
-            "uri shop", "uri shop --standby"),
+            "uri", "Print a connection string that finds the primary, for libpq or another driver.",
+            [Database, Standby, ClientString.For],
+            g => new ClientString(Cluster(g), output).Print(
+                g.GetRequiredValue(Database), g.GetValue(Standby), g.GetValue(ClientString.For)),
+            "uri shop", "uri shop --for jdbc", "uri shop --standby"),
         Verb(
             "completion", "Print the completion for bash.", [], _ => PrintCompletion(),
             "completion >/etc/bash_completion.d/pgraft"),

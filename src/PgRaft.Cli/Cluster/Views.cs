@@ -1,4 +1,4 @@
-// pgraft check, history and uri.
+// pgraft check and history.
 // Threading: one thread. Failure: CommandException; a server that cannot be checked is a finding.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Input;
@@ -7,9 +7,6 @@ namespace PgRaft.Cli.Cluster;
 
 internal sealed class Views(ClusterAccess cluster, Output output)
 {
-    private const string Timeouts =
-        "connect_timeout=2&tcp_user_timeout=1000&keepalives_idle=1&keepalives_interval=1";
-
     private const string Findings = """
         SELECT $1::integer AS node_id, severity, name, finding, advice
         FROM pgraft.settings_check WHERE severity IS NOT NULL
@@ -107,24 +104,6 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         var rows = changes.Select((c, i) => lines[i + 1] + TextTable.Indented(
             $"{c!["cause"]}{(c["ordered_by"] is { } by ? $" (ordered by {by})" : "")}", width));
         return string.Join('\n', rows.Prepend(lines[0]));
-    }
-
-    public ExitCode ConnectionUri(string database, bool prefersStandby)
-    {
-        using var session = cluster.Open();
-
-        // Readers try the replicas first, and none that is delayed or in trouble.
-        var hosts = ServersOf(session)
-            .Where(m => (string?)m!["role"] != "replica" || (prefersStandby && m["note"] is null))
-            .OrderBy(m => (string?)m!["role"] != "replica").Select(
-            m => Endpoint.OfMember((string?)m!["address"]) ?? throw new CommandException(
-                ExitCode.Unavailable, $"the address of node {m["node_id"]} is not known",
-                "Start or remove it: clients would not find it if it became the primary."));
-        string uri = $"postgresql://{string.Join(',', hosts)}/{Uri.EscapeDataString(database)}"
-            + $"?target_session_attrs={(prefersStandby ? "prefer-standby" : "read-write")}&"
-            + Timeouts;
-        output.Result(new JsonObject { ["uri"] = uri }, uri);
-        return ExitCode.Done;
     }
 
     private Session OpenOrTell(JsonObject? finding)

@@ -13,10 +13,9 @@ namespace PgRaft.Chaos.Database;
 internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, InsertLoad load)
 {
     private const string Timeouts =
-        "connect_timeout=2 tcp_user_timeout=1000 keepalives_idle=1 keepalives_interval=1";
+        "connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
 
     private const string Quiet = "SELECT pgraft_configure_failover(failover_after => '500 ms')";
-    private const string QuietTimeout = "tcp_user_timeout=300";
     private const int ClientMs = 100;
     private const int Threads = 64;
 
@@ -38,15 +37,14 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
 
         await WithClusterAsync(3, null, output, async run =>
         {
-            Report("the primary's host", new(2.0, 2.5), await run.MeasureAsync(times, PrimaryOf));
+            Report("the primary's host", new(2.2, 2.5), await run.MeasureAsync(times, PrimaryOf));
             await (await run.SettledAsync()).ExecuteAsync(Quiet);
             Report(
-                "with failover_after = 500 ms, and the manual's string for that", new(0.8, 1.2),
-                await run.MeasureAsync(
-                    times, PrimaryOf, $"{QuietTimeout} load_balance_hosts=random"));
+                "with failover_after = 500 ms, and the hosts in random order", new(0.8, 1.2),
+                await run.MeasureAsync(times, PrimaryOf, "load_balance_hosts=random"));
             Report(
-                "the same with the hosts in order, where a lost one costs a second", new(1.2, 1.5),
-                await run.MeasureAsync(times, PrimaryOf, QuietTimeout));
+                "the same with the hosts in order, where a lost one costs 2 s", new(2.2, 2.5),
+                await run.MeasureAsync(times, PrimaryOf));
         });
         await WithClusterAsync(5, "AABBC", output, async run => Report(
             "of 2 + 2 + 1, the primary and each other server in turn", new(Longest: 5),

@@ -1,0 +1,113 @@
+// The connection string of each driver, and what it costs when a host is lost.
+//
+// Why it is hard: the drivers' strings look alike and are not. A driver that does not know a
+// parameter fails, sends it to the server as a setting, or ignores it and writes to a standby. And
+// no string has tcp_user_timeout: Linux also counts the time in which a healthy server does not
+// read, so it would cut a COPY that waits for a lock.
+// Threading: immutable. Failure: CommandException where a driver could not fail over.
+using System.Data.Common;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Cluster;
+
+/// <summary>What a client wants to reach.</summary>
+/// <param name="Hosts">In the order in which they are tried.</param>
+/// <param name="Database">Its name, not escaped.</param>
+/// <param name="PrefersStandby">For reads.</param>
+internal sealed record Destination(Endpoint[] Hosts, string Database, bool PrefersStandby);
+
+/// <param name="Name">The value of --for.</param>
+/// <param name="StringOf">Without user and password.</param>
+/// <param name="Cost">What clients see when a host is lost and resets no connection.</param>
+internal sealed record Driver(string Name, Func<Destination, string> StringOf, string Cost);
+
+internal static class Drivers
+{
+    public const string LibpqTimeouts =
+        "connect_timeout=2&keepalives_idle=2&keepalives_interval=1&keepalives_count=3";
+
+    private const string UsePooler =
+        "Run \"pgraft join --pooler\" on the application's host, and then this command again.";
+
+    private const string PassesOver =
+        "A new connection takes 2 s longer if the lost host is tried first.";
+
+    private const string SentStatement = "A statement that is sent to the lost host waits 15 "
+        + "minutes, or 6 s with net.ipv4.tcp_retries2 = 4 on the client's host.";
+
+    private const string LibpqCost =
+        $"{PassesOver} A client that waits for an answer gets an error after 5 s. {SentStatement}";
+
+    public static readonly Driver[] All =
+    [
+        new("libpq", to => UriOf(to, Role(to, "read-write"), LibpqTimeouts), LibpqCost),
+        new(
+            "jdbc", Jdbc,
+            $"{PassesOver} A client that waits for an answer waits for two hours, unless you lower "
+                + $"net.ipv4.tcp_keepalive_time on its host. {SentStatement}"),
+        new(
+            "npgsql", Npgsql,
+            "Every 3 s, opening a connection takes 2 s longer if the lost host is tried first, "
+                + "and a new primary may be found 3 s late. A statement fails after two minutes "
+                + "at the latest."),
+        new(
+            "asyncpg", to => UriOf(to, Role(to, "read-write")),
+            "asyncpg does not pass over a host that is silent or starting: if it tries that "
+                + "first, new connections fail. It has no keepalives, so a client can wait "
+                + "without end. Use a pooler. This string needs asyncpg 0.28 or later."),
+        new("sqlalchemy", SqlAlchemy, LibpqCost),
+        new(
+            "pgx", to => UriOf(to, Role(to, "read-write"), "connect_timeout=2"),
+            $"{PassesOver} A statement waits for minutes, unless its context has a deadline."),
+        new(
+            "postgres.js", to => UriOf(to, Role(to, "primary"), "connect_timeout=2&keep_alive=2"),
+            $"{PassesOver} Before release 4, its query fails then. A client that waits for an "
+                + $"answer gets an error after about 12 s. {SentStatement}"),
+        new("node-postgres", NodePostgres, "This string names one pooler, and needs that."),
+    ];
+
+    public static Driver Find(string name) =>
+        All.FirstOrDefault(d => d.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
+        ?? throw new CommandException(
+            ExitCode.Usage, $"pgraft has no connection string for \"{name}\"",
+            $"Choose one of: {string.Join(", ", All.Select(d => d.Name))}. psql, psycopg and other "
+                + "drivers that are built on libpq take the string for libpq.");
+
+    private static string Role(Destination to, string primary) =>
+        $"target_session_attrs={(to.PrefersStandby ? "prefer-standby" : primary)}";
+
+    private static string UriOf(Destination to, params string[] parameters) =>
+        $"postgresql://{string.Join(',', to.Hosts)}/{Uri.EscapeDataString(to.Database)}"
+        + $"?{string.Join('&', parameters)}";
+
+    // With the default of hostRecheckSeconds, it takes the new primary for a standby for 10 s.
+    private static string Jdbc(Destination to) => "jdbc:" + UriOf(
+        to, $"targetServerType={(to.PrefersStandby ? "preferSecondary" : "primary")}",
+        "hostRecheckSeconds=0", "connectTimeout=2", "tcpKeepAlive=true");
+
+    // Npgsql refuses to ask a single host for its role. Its default of 30 s for a command would cut
+    // a COPY that waits. If it did not remember hosts, each use of its pool would try a lost one.
+    private static string Npgsql(Destination to) => new DbConnectionStringBuilder
+    {
+        ["Host"] = string.Join(',', to.Hosts),
+        ["Database"] = to.Database,
+    }.ConnectionString
+        + (to.Hosts.Length == 1 ? "" : ";Host Recheck Seconds=3;Target Session Attributes="
+            + (to.PrefersStandby ? "prefer-standby" : "read-write"))
+        + ";Timeout=2;Command Timeout=120;Tcp Keepalive=true;Tcp Keepalive Time=2"
+        + ";Tcp Keepalive Interval=1";
+
+    // Its URL has room for one host, and its releases disagree on whether the path is escaped.
+    private static string SqlAlchemy(Destination to)
+    {
+        string name = Uri.EscapeDataString(to.Database);
+        return $"postgresql:///{(name == to.Database ? $"{name}?" : $"?dbname={name}&")}"
+            + $"host={string.Join(',', to.Hosts.Select(h => h.Host))}"
+            + $"&port={string.Join(',', to.Hosts.Select(h => h.Port))}"
+            + $"&{Role(to, "read-write")}&{LibpqTimeouts}";
+    }
+
+    private static string NodePostgres(Destination to) => throw new CommandException(
+        ExitCode.Refused, "node-postgres takes only one host, so it cannot follow the primary",
+        UsePooler);
+}
