@@ -119,6 +119,7 @@ override ARTIFACTS := $(TOP)/artifacts/next
 CORE_OPTIONS := -p:PgRaftNextVersion=true -p:Optimize=false -p:DebugType=none \
 	--artifacts-path $(ARTIFACTS)/dotnet
 export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.4"'
+export COPT := -O0 -g0 -w
 endif
 RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)
 CORE := $(ARTIFACTS)/core/pgraft_core.so
@@ -176,8 +177,8 @@ OWNER := $(TOP)/build/tree-owner.sh
 GIVE_BACK = ; status=$$?; $(OWNER) give-back; exit $$status
 
 .DEFAULT_GOAL := all
-.PHONY: all shim core program install uninstall setup stage demo test test-all test-long chaos fault-runs mutations \
-	pictures verify fix bench clean distclean give-back check-headers check-dotnet
+.PHONY: all shim core program install uninstall setup stage demo test test-all test-release test-long chaos \
+	fault-runs mutations pictures verify fix bench clean distclean give-back check-headers check-dotnet
 
 all: shim core $(if $(NEXT),,$(if $(PROGRAM_DIR),program)) ## build the shim, the core and, unless WITHOUT_PROGRAM=1, the program
 
@@ -242,8 +243,11 @@ run_tests = @$(TOP)/build/test-tools.sh $(1) && $(TOP)/build/setup.sh && \
 test: ## run the tests for every day, in 5 minutes (TIER="unit abi" runs some tiers)
 	$(call run_tests,everyday)
 
-test-all: ## run all other tests, those on PostgreSQL 14 to 18, and verify, in 30 minutes; not test-long
+test-all: ## run all other kinds of tests, a core of them on PostgreSQL 14 to 18, and verify, in 35 minutes
 	$(call run_tests,slow)
+
+test-release: ## before a release: the same checks with more seeds, sizes, versions and ways to install, in 25 minutes
+	$(call run_tests,release)
 
 test-long: ## limits on time, and tests that take minutes each: idle memory and CPU, twenty failovers and starts, frozen leaders, large states, ten minutes of load at each distance and while members change, a power failure at every sync; not chaos, fault-runs
 	$(call run_tests,long)

@@ -37,7 +37,7 @@ unpack()
 make_previous()
 {
     RunAnalyzers=false MAKEFLAGS='' make -C "$TREE" --no-print-directory \
-        CORE_OPTIONS='-p:Optimize=false -p:DebugType=none' \
+        CORE_OPTIONS='-p:Optimize=false -p:DebugType=none' COPT='-O0 -g0 -w' \
         PG_CONFIG="$(command -v "$PG_CONFIG" | xargs -d '\n' realpath -s)" "$@" >&2
 }
 

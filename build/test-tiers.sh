@@ -5,10 +5,13 @@
 # A tier is a test project, tests/PgRaft.NAME.Tests, by its lower-case name, or a script,
 # tests/NAME/run.sh.  Of the tier `cluster`, `make test` runs the cases in tests/everyday.txt; of the
 # others, all without the trait Category=slow.  `make test-all` runs the rest, and the other tiers.
+# Of that rest, `make test-release` takes over what has Category=release in one of RELEASE_TIERS: the
+# same checks with more seeds or sizes.  Only `make test-long` runs the tests with Category=long.
 
 # In each lane, tiers run in this order.
 readonly EVERYDAY_TIERS=(regress abi unit cli engine server cluster)
 readonly SLOW_TIERS=(unit engine server cluster cli chaos upgrade versions packages build verify)
+readonly RELEASE_TIERS=(unit engine cluster chaos versions packages)
 readonly LONG_TIERS=(unit engine cluster)
 
 # These have no timer that a busy processor could make late, and run in a lane of their own beside the
@@ -20,7 +23,9 @@ readonly BACKGROUND_TIERS=(regress abi unit packages build verify)
 # shellcheck disable=SC2034
 readonly EVERYDAY_MINUTES=5
 # shellcheck disable=SC2034
-readonly SLOW_MINUTES=30
+readonly SLOW_MINUTES=35
+# shellcheck disable=SC2034
+readonly RELEASE_MINUTES=25
 
 # word, list...
 is_among()
@@ -33,7 +38,7 @@ chosen_set()
 {
     case ${TIER:-} in
         '') printf '%s\n' "$1" ;;
-        everyday | slow | long) printf '%s\n' "$TIER" ;;
+        everyday | slow | release | long) printf '%s\n' "$TIER" ;;
         *) printf 'named\n' ;;
     esac
 }
@@ -44,6 +49,7 @@ tiers_of()
     case $1 in
         everyday) printf '%s\n' "${EVERYDAY_TIERS[@]}" ;;
         slow) printf '%s\n' "${SLOW_TIERS[@]}" ;;
+        release) printf '%s\n' "${RELEASE_TIERS[@]}" ;;
         long) printf '%s\n' "${LONG_TIERS[@]}" ;;
         named) xargs -n 1 <<<"$TIER" ;;
     esac
@@ -74,6 +80,16 @@ script_of_tier()
     local script=$PGRAFT_ROOT/tests/$1/run.sh
     [ "$1" != verify ] || script=$PGRAFT_ROOT/build/verify.sh
     [ -x "$script" ] && printf '%s\n' "$script"
+}
+
+# set, tier: the arguments of the tier's script, a word a line.  Without any, a script runs all its tests.
+arguments_of_tier()
+{
+    case $1,$2 in
+        slow,versions) printf '%s\n' --core ;;
+        slow,packages) printf '%s\n' package rpm ;;
+        release,packages) printf '%s\n' clone archive ;;
+    esac
 }
 
 # file: the tests that it lists, each by its class and the beginning of its name.

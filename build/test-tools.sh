@@ -2,7 +2,7 @@
 # Gets the programs that tests need besides what the build needs, for the chosen tests only, and says
 # beforehand what that will be and how long the tests take.
 #
-#   build/test-tools.sh everyday | slow | long
+#   build/test-tools.sh everyday | slow | release | long
 #
 # TIER, as make has it, chooses tiers by name.  What must be installed comes from apt; servers that
 # nobody wants started are only unpacked below artifacts/tools.  Where something cannot be had it says
@@ -77,6 +77,7 @@ tell()
     case $chosen in
         everyday) minutes=", about $EVERYDAY_MINUTES minutes on two cores; make test-all runs the rest" ;;
         slow) minutes=", about $SLOW_MINUTES minutes on two cores; make test runs the others" ;;
+        release) minutes=", about $RELEASE_MINUTES minutes on two cores" ;;
     esac
     say "== tests: ${tiers[*]}$minutes"
     [ $# -eq 0 ] || say "== to be installed first, with apt: $*"
@@ -119,7 +120,7 @@ unpack_servers()
 main()
 {
     local -a packages servers
-    chosen=$(chosen_set "${1:?everyday, slow or long?}")
+    chosen=$(chosen_set "${1:?everyday, slow, release or long?}")
     mapfile -t tiers < <(tiers_of "$chosen")
     mapfile -t packages < <(packages_missing)
     mapfile -t servers < <(servers_missing)

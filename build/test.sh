@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Builds what the tests need, runs them and sums up.
 #
-#   build/test.sh [--everyday | --slow | --long] [--tier NAME]... [--filter QUERY]
-#   TIER="NAME..." build/test.sh         (or TIER=everyday, slow, long)
+#   build/test.sh [--everyday | --slow | --release | --long] [--tier NAME]... [--filter QUERY]
+#   TIER="NAME..." build/test.sh         (or TIER=everyday, slow, release, long)
 #
-# --everyday (the default) and --slow are the two halves of the tests, --long what takes many minutes
-# and measures; build/test-tiers.sh says what belongs to each.  A tier that is named runs whole, but
-# for its long tests, unless a half or --long is given too.  --filter runs only test classes that match
-# (xunit's wildcards), one after the other.
+# --everyday (the default) and --slow are the two halves of the tests of each change, --release their
+# repetitions, --long what takes many minutes and measures; build/test-tiers.sh says what belongs to
+# each.  A tier that is named runs whole, but for its long tests, unless one of these is given too.
+# --filter runs only test classes that match (xunit's wildcards), one after the other.
 #
 # There are two lanes.  Tiers with timers run one after the other, and mostly wait.  Builds and the
 # other tiers take the processor time that those leave, and at the end both lanes.  With --long
@@ -164,6 +164,12 @@ options_of_tier()
         everyday,*) printf '%s\n' -trait- Category=slow ;;
         slow,*) ! is_among "$1" "${EVERYDAY_TIERS[@]}" || printf '%s\n' -trait Category=slow ;;
     esac
+
+    # A row of a theory can be chosen by its trait only if the rows are listed before the run.
+    ! is_among "$1" "${RELEASE_TIERS[@]}" || case $set_of_tests in
+        slow) printf '%s\n' -preEnumerateTheories -trait- Category=release ;;
+        release) printf '%s\n' -preEnumerateTheories -trait Category=release ;;
+    esac
     printf '%s\n' -trait- Category=long
     [ -z "${AT_ONCE[$1]:-}" ] || [ ${#filters[@]} -gt 0 ] ||
         printf '%s\n' -parallelMode collections -maxThreads "${AT_ONCE[$1]}"
@@ -213,7 +219,9 @@ run_project()
 run_script()
 {
     local status=0
-    run_limited "$1" "$2" | tee "$RESULTS/$1.txt" >&2 || status=$?
+    local -a arguments
+    mapfile -t arguments < <(arguments_of_tier "$set_of_tests" "$1")
+    run_limited "$1" "$2" ${arguments[@]+"${arguments[@]}"} | tee "$RESULTS/$1.txt" >&2 || status=$?
     count_script "$1" "$status"
 }
 
@@ -332,7 +340,7 @@ parse_options()
 {
     while [ $# -gt 0 ]; do
         case $1 in
-            --everyday | --slow | --long) set_of_tests=${1#--} ;;
+            --everyday | --slow | --release | --long) set_of_tests=${1#--} ;;
             --tier)
                 tiers+=("${2:?--tier needs a name}")
                 shift

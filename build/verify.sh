@@ -283,7 +283,7 @@ check_mutations()
 check_test_lists()
 {
     local list name bad=0
-    for list in tests/everyday.txt tests/versions/roles.txt; do
+    for list in tests/everyday.txt tests/versions/*.txt; do
         for name in $(listed_tests "$list"); do
             sources "${name%.*}.cs" -- tests/PgRaft.Cluster.Tests | xargs -r cat | grep -c " ${name#*.}" >/dev/null ||
                 { echo "$list: there is no test $name"; bad=1; }

@@ -45,6 +45,7 @@ public sealed class ChaosRunTests
     }
 
     [Fact]
+    [Trait("Category", "release")]
     public async Task Swaps_that_do_not_compare_are_caught()
     {
         var options = new ChaosOptions
@@ -79,6 +80,7 @@ public sealed class ChaosRunTests
     }
 
     [Fact]
+    [Trait("Category", "release")]
     public async Task Each_way_to_cut_or_slow_a_network_is_seen_through()
     {
         await NeedsNetworkAsync();

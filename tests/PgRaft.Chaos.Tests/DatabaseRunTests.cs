@@ -11,10 +11,13 @@ public sealed class DatabaseRunTests
         + "freeze-server,freeze-worker,freeze-replication,promote-by-hand,kill-in-failover,"
         + "hang-disk,fill-disk,pause-replay,switchover,cancel,terminate,cut-off";
 
+    private const string OfMembers =
+        "one-way-cut,slow-replication,transfer,replace-member,flip-log";
+
     [Theory]
     [InlineData("sync", "1", OfServers)]
-    [InlineData("async", "10", OfServers)]
-    [InlineData("strict", "2", "one-way-cut,slow-replication,transfer,replace-member,flip-log")]
+    [InlineData("async", "10", OfServers, Traits = ["Category", "release"])]
+    [InlineData("strict", "2", OfMembers, Traits = ["Category", "release"])]
     public async Task No_more_is_lost_than_the_mode_allows_and_every_server_comes_back(
         string mode, string seed, string faults)
     {

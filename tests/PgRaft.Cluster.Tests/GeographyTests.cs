@@ -35,16 +35,11 @@ public sealed class GeographyTests : ServerTest
     private static readonly TimeSpan Long = TimeSpan.FromMinutes(10);
 
     // The guide: less than 10 ms, 10 to 50 ms, more than 50 ms.
-    public static TheoryData<int, int> Distances => new()
-    {
-        { 10, 1000 },
-        { 50, 2000 },
-        { 150, 5000 },
-    };
-
     [Theory]
     [Trait("Category", "timed")]
-    [MemberData(nameof(Distances))]
+    [InlineData(10, 1000, Traits = ["Category", "release"])]
+    [InlineData(50, 2000)]
+    [InlineData(150, 5000, Traits = ["Category", "release"])]
     public async Task A_steady_load_over_a_distance_sees_no_election(
         int oneWayMs, int electionTimeoutMs)
     {

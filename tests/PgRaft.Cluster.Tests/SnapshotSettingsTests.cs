@@ -17,9 +17,9 @@ public sealed class SnapshotSettingsTests : ServerTest
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     [Theory]
-    [InlineData(10_000, 1_000, 26_000, 1_500)]
+    [InlineData(10_000, 1_000, 26_000, 1_500, Traits = ["Category", "release"])]
     [InlineData(5_000, 500, 13_000, 3_000)]
-    [InlineData(100_000, 10_000, 125_000, 250)]
+    [InlineData(100_000, 10_000, 125_000, 250, Traits = ["Category", "release"])]
     public async Task The_log_is_as_long_as_the_settings_say(
         int interval, int kept, int entries, int valueBytes)
     {

@@ -19,6 +19,7 @@ public sealed class StatusPagePicturesTests : StatusPageTest
         Path.Combine(TestRun.Top, "artifacts", "screenshots");
 
     [Fact]
+    [Trait("Category", "release")]
     public async Task A_cluster_with_a_history_is_shown_large_small_and_dark()
     {
         var cluster = await ClusterAsync(3, configure: Findings);

@@ -43,3 +43,13 @@ test_a_tier_without_a_result_has_failed_whatever_an_earlier_run_found()
     refuse 'FAILED: what packages needs cannot be built' tree/build/test.sh --tier packages
     refuse 'FAILED: there is no tier none' tree/build/test.sh --tier none
 }
+
+test_every_way_to_install_is_tested_either_with_each_change_or_before_a_release()
+{
+    runner_tree
+    stand_in tree/tests/packages/run.sh "echo \"[\$*]\" >>'$PWD/ways'; echo '1 passed, 0 failed, 0 skipped'"
+    succeed tree/build/test.sh --slow --tier packages
+    succeed tree/build/test.sh --release --tier packages
+    succeed tree/build/test.sh --tier packages
+    [ "$(xargs <ways)" = '[package rpm] [clone archive] []' ] || fail "ran: $(cat ways)"
+}

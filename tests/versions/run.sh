@@ -2,12 +2,14 @@
 # Proves pgraft on the major versions of PostgreSQL that the other tests do not run on.
 #
 #   tests/versions/run.sh [VERSION]...     (default: all supported ones but PG_CONFIG's)
+#   tests/versions/run.sh --core           all of those, with fewer tests
 #   tests/versions/run.sh --stage          only installs them, and builds the shim for each
 #
 # On each: the shim builds without a warning, a private copy of PostgreSQL loads it, the SQL tier is
-# green, and so are the tests on real servers that are marked with the category `versions`.  On a
-# version between the oldest and the newest, unless it is named, those in roles.txt run instead.  Then
-# members of several versions form one cluster, and one of them is upgraded with pg_upgrade.
+# green, and so are the tests on real servers that are marked with the category `versions`.  With
+# --core, those of roles.txt run instead, and on the oldest and the newest version also those of
+# core.txt.  Then members of several versions form one cluster, and one of them is upgraded with
+# pg_upgrade.
 #
 # Two versions at a time, because most of a test is waiting.  With PGRAFT_BINDIR the core library and the
 # test projects must be built.  What each version printed is in
@@ -24,6 +26,7 @@ readonly RESULTS=$PGRAFT_ROOT/artifacts/results
 readonly LAST_LINE='^([0-9]+) passed, ([0-9]+) failed, ([0-9]+) skipped$'
 readonly XUNIT_LINE='Total: ([0-9]+), Errors: ([0-9]+), Failed: ([0-9]+), Skipped: ([0-9]+)'
 
+is_core=
 passed=0
 failed=0
 skipped=0
@@ -74,11 +77,22 @@ stage_version()
     printf 'staged: %s\n' "$PGRAFT_BINDIR"
 }
 
+# version: which tests on real servers run on it, a word a line, for xunit.
+cases_of()
+{
+    if [ -z "$is_core" ]; then
+        printf '%s\n' -trait Category=versions
+        return
+    fi
+    options_for_listed -method "$PGRAFT_ROOT/tests/versions/roles.txt"
+    ! is_among "$1" "${SUPPORTED[0]}" "${SUPPORTED[-1]}" ||
+        options_for_listed -method "$PGRAFT_ROOT/tests/versions/core.txt"
+}
+
 test_version()
 {
-    local -a cases=(-trait Category=versions)
-    is_among "$1" "${whole[@]}" ||
-        mapfile -t cases < <(options_for_listed -method "$PGRAFT_ROOT/tests/versions/roles.txt")
+    local -a cases
+    mapfile -t cases < <(cases_of "$1")
     stage_version "$1" || return
     "$PGRAFT_ROOT/tests/regress/run.sh" || :
     run_tests PgRaft.Cluster.Tests "${cases[@]}" -trait- Category=long
@@ -156,14 +170,18 @@ test_together()
 main()
 {
     local version
-    local -a versions=("$@") whole=("${SUPPORTED[0]}" "${SUPPORTED[-1]}" "$@")
+    if [ "${1:-}" = --core ]; then
+        is_core=yes
+        shift
+    fi
+    local -a versions=("$@")
     [ $# -gt 0 ] || mapfile -t versions < <(other_versions)
     mkdir -p "$RESULTS"
     choose_stage
     trap end_all EXIT
     if [ "${1:-}" = --stage ]; then
         for version in $(other_versions); do
-            (stage_version "$version")
+            (MAKEFLAGS=-j$AT_ONCE stage_version "$version")
         done
         return
     fi

@@ -115,7 +115,7 @@ public sealed class CasCheckerTests
     [Theory]
     [InlineData(1, 3, 300)]
     [InlineData(2, 8, 120)]
-    [InlineData(3, 12, 80)]
+    [InlineData(3, 12, 80, Traits = ["Category", "release"])]
     public void An_atomic_register_passes_and_one_lie_is_caught(
         int seed, int processes, int opsEach)
     {

@@ -18,6 +18,7 @@ public sealed class SmallWorldTests
         new WorldLimits { Entries = 2, Losses = 2, EntriesInMessage = 1 }, 7);
 
     [Fact]
+    [Trait("Category", "release")]
     public void Every_entry_is_committed_while_many_write() => TryAll(
         new WorldLimits { Entries = 2, Crowds = 2, Ticks = 1 }, 8);
 
@@ -26,6 +27,7 @@ public sealed class SmallWorldTests
         new WorldLimits { Entries = 1, Changes = 2, Reads = 1 }, 8);
 
     [Fact]
+    [Trait("Category", "release")]
     public void Every_entry_is_committed_by_five_members() => TryAll(
         new WorldLimits { Followers = 4, Entries = 1, Losses = 1 }, 6);
 

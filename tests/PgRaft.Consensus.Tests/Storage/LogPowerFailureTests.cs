@@ -18,7 +18,13 @@ public class LogPowerFailureTests
         {
             foreach (Survival survival in Enum.GetValues<Survival>())
             {
-                runs.Add(seed, (int)survival);
+                var row = new TheoryDataRow<int, int>(seed, (int)survival);
+                if (seed > 2)
+                {
+                    row.WithTrait("Category", "release");
+                }
+
+                runs.Add(row);
             }
         }
 
@@ -50,8 +56,8 @@ public class LogPowerFailureTests
 
     [Theory]
     [InlineData(11)]
-    [InlineData(12)]
-    [InlineData(13)]
+    [InlineData(12, Traits = ["Category", "release"])]
+    [InlineData(13, Traits = ["Category", "release"])]
     public async Task A_second_power_failure_during_recovery_changes_nothing(int seed)
     {
         for (int step = 10; step < 200; step += 7)

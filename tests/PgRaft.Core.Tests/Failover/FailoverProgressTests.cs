@@ -9,7 +9,8 @@ public sealed class FailoverProgressTests
 {
     [Theory]
     [Trait("Category", "slow")]
-    [InlineData(Part.Candidate, 3, 0)]
+    [InlineData(Part.Candidate, 2, 0)]
+    [InlineData(Part.Candidate, 3, 0, Traits = ["Category", "release"])]
     [InlineData(Part.Copy, 2, 1)]
     [InlineData(Part.Witness, 3, 1)]
     public void Some_way_leads_to_a_primary_that_writes(Part last, int epochs, int quorumChanges)
