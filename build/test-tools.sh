@@ -10,6 +10,7 @@
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/build/test-drivers.sh"
 . "$PGRAFT_ROOT/build/test-tiers.sh"
 
 readonly TOOLS=$PGRAFT_ROOT/artifacts/tools
@@ -41,12 +42,17 @@ packages_missing()
     fi
     if [ "$chosen" != everyday ] && needs_tools_of cluster; then
         [ -x /usr/bin/chromium ] || printf 'chromium\n'
+    fi
+    if [ "$chosen" != everyday ] && needs_tools_of cli cluster; then
         /usr/bin/python3 -c 'import psycopg' 2>/dev/null || printf 'python3-psycopg\n'
         [ -f /usr/share/java/postgresql.jar ] || printf 'libpostgresql-jdbc-java\n'
         command -v javac >/dev/null || printf 'default-jdk-headless\n'
     fi
     if [ "$chosen" != everyday ] && needs_tools_of cli; then
         [ -x /usr/bin/python3 ] || printf 'python3\n'
+        /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || printf 'python3-psycopg2\n'
+        [ -d /usr/lib/python3/dist-packages/sqlalchemy ] || printf 'python3-sqlalchemy\n'
+        command -v npm >/dev/null || printf 'npm\n'
     fi
     if needs_tools_of verify; then
         command -v shellcheck >/dev/null || printf 'shellcheck\n'
@@ -127,6 +133,10 @@ main()
     tell ${packages[@]+"${packages[@]}"} ${servers[@]+"${servers[@]}"}
     install_tools ${packages[@]+"${packages[@]}"}
     unpack_servers ${servers[@]+"${servers[@]}"}
+    if [ "$chosen" != everyday ] && needs_tools_of cli; then
+        fetch_node_drivers || say "test-tools: cannot fetch the drivers for Node.js"
+        [ "$chosen" != long ] || fetch_debian_13_drivers || say "test-tools: cannot fetch the drivers of Debian 13"
+    fi
 }
 
 main "$@"

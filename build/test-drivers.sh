@@ -1,0 +1,67 @@
+# shellcheck shell=bash
+# Gets the drivers that the tests of `pgraft uri` use and that apt cannot install here.  To be sourced
+# by test-tools.sh, which sets TOOLS; does nothing by itself.
+#
+# On failure: each function ends non-zero, and begins again the next time.
+
+readonly NODE_DRIVERS=(pg@8.23.1 pg-copy-streams@7.0.0 postgres@4.2.0)
+
+# Debian 12 has no pgx, an asyncpg that cannot ask for the primary, and a PgBouncer without prepared
+# statements.  Go is large and pgx must be compiled, so only the long tests use these.
+readonly DEBIAN_13_PACKAGES=(python3-asyncpg pgbouncer golang-go golang-github-jackc-pgx-v4-dev)
+
+fetch_node_drivers()
+{
+    local target=$TOOLS/node
+    [ "$(cat "$target/complete" 2>/dev/null)" != "${NODE_DRIVERS[*]}" ] || return 0
+    say "setup: fetching into $target: ${NODE_DRIVERS[*]}"
+    mkdir -p "$target" &&
+        npm install --prefix "$target" --save-exact --ignore-scripts --no-audit --no-fund "${NODE_DRIVERS[@]}" >&2 &&
+        printf '%s\n' "${NODE_DRIVERS[*]}" >"$target/complete"
+}
+
+# directory, arguments of apt-get...: as on a Debian 13 without any package, from this machine's mirror.
+apt_of_debian_13()
+{
+    apt-get -q -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=/nonexistent \
+        -o Dir::State::Lists="$1/lists" -o Dir::State::Status=/dev/null -o Dir::Cache="$1" \
+        -o APT::Sandbox::User=root -o Debug::NoLocking=true "${@:2}" >&2
+}
+
+# directory: gets those packages and all that they need, the C library too.
+unpack_debian_13()
+{
+    local work=$1/apt mirror
+    # shellcheck disable=SC2016
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n 1p)
+    mkdir -p "$work"/{lists,archives}/partial &&
+        printf 'deb %s trixie main\n' "$mirror" >"$work/sources.list" &&
+        apt_of_debian_13 "$work" update &&
+        apt_of_debian_13 "$work" install -y --download-only --no-install-recommends "${DEBIAN_13_PACKAGES[@]}" &&
+        printf '%s\0' "$work"/archives/*.deb | xargs -0 -I{} dpkg-deb -x {} "$1" &&
+        rm -r -- "$work"
+}
+
+# directory, program below it: bin/PROGRAM runs it with the libraries of Debian 13.
+wrap_program()
+{
+    # shellcheck disable=SC2016
+    printf '%s\n' '#!/bin/sh' 'root=$(dirname "$(readlink -f "$0")")/.. && lib=$root/usr/lib/x86_64-linux-gnu' \
+        'PYTHONHOME=$root/usr exec "$lib/ld-linux-x86-64.so.2" --library-path "$lib" "$root/'"$2"'" "$@"' |
+        install -D /dev/stdin "$1/bin/${2##*/}"
+}
+
+# Leaves python3, pgbouncer and pgx-client in debian-13/bin.
+fetch_debian_13_drivers()
+{
+    local root=$TOOLS/debian-13 source=$PGRAFT_ROOT/tests/PgRaft.Cli.Tests/drivers/client.go go
+    if [ ! -x "$root/bin/pgbouncer" ]; then
+        say "setup: unpacking into $root: ${DEBIAN_13_PACKAGES[*]}"
+        unpack_debian_13 "$root" && wrap_program "$root" usr/bin/python3 &&
+            wrap_program "$root" usr/sbin/pgbouncer || return
+    fi
+    go=$(readlink -f "$root/usr/lib/go")
+    [ "$root/bin/pgx-client" -nt "$source" ] ||
+        GOROOT=$go GOPATH=$root/usr/share/gocode GOCACHE=$root/go-cache GO111MODULE=off CGO_ENABLED=0 \
+            "$go/bin/go" build -gcflags='all=-N -l' -o "$root/bin/pgx-client" "$source"
+}
