@@ -19,7 +19,7 @@ namespace PgRaft.Consensus.Node;
 /// <summary>Asks the leader that this node knows.</summary>
 internal sealed class LeaderClient(
     NodeOptions options, ConsensusLoop loop, ActiveConfiguration active,
-    OtherMembers others)
+    OwnMembership membership, OtherMembers others)
 {
     // How long a request may hang on a connection; the caller's token is usually sooner.
     private static readonly TimeSpan LongestCall = TimeSpan.FromMinutes(10);
@@ -89,10 +89,12 @@ internal sealed class LeaderClient(
         }
     }
 
+    // A node that is being added hears the leader already. But its hello names no cluster yet, so
+    // the leader would take the connection for a read replica's.
     private Peer? Find()
     {
         int leaderId = loop.LeaderId;
-        return leaderId == 0 ? null : others.Find(leaderId);
+        return leaderId == 0 || membership.ClusterIncarnation == 0 ? null : others.Find(leaderId);
     }
 
     /// <summary>A sign of life of the leader that this node follows.</summary>

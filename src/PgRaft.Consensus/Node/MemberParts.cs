@@ -47,7 +47,7 @@ internal sealed class MemberParts
         Keeper = new MembershipKeeper(
             setup.SelfId, Active, Membership, Others, Engine, Loop, Candidacy.MayCampaign);
         Role = new OwnRole(setup.SelfId, Log, Loop, Active, Membership, History, logger);
-        Client = new LeaderClient(options, Loop, Active, Others);
+        Client = new LeaderClient(options, Loop, Active, Membership, Others);
         Contact = new LeaderContact(Log, Loop, Membership, Others, Client);
         Admission = new PeerAdmission(Membership, Active, Loop);
         Turn = new RequestTurn(Admission, Following);

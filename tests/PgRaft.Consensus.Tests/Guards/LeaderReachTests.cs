@@ -1,6 +1,7 @@
 // A follower that hears its leader and cannot connect to it, as behind a firewall that lets through
 // one direction: its clients' requests get nowhere, and it must not say that there is no leader.
 using System.Diagnostics;
+using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
 using PgRaft.Consensus.Tests.Faults;
 using PgRaft.Core;
@@ -40,6 +41,43 @@ public sealed class LeaderReachTests
         network.Heal();
         await cluster.UntilAsync(() => follower.Status.LeaderTrouble is null, "it to be well");
         await follower.ReadBarrierAsync(TestCluster.Limit);
+    }
+
+    // The leader would take it for a read replica, and end the connection at its request.
+    [Fact]
+    public async Task A_node_that_is_being_added_forwards_nothing_before_it_is_a_member()
+    {
+        await using var network = new FaultyNetwork();
+        await using var cluster = await TestCluster.FoundAsync(
+            1, electionTimeout: TestCluster.LongTimeoutMs, network: network);
+        var leader = cluster[1].Node;
+        leader.ForwardHandler = (_, _, _) => new("of a member"u8.ToArray());
+        leader.ReplicaHandler = (_, _, _) => new("of a replica"u8.ToArray());
+
+        // The third learns the leader's address from the entry that has added the second.
+        await leader.AddMemberAsync((await StartBlankAsync(cluster, 2)).Address, TestCluster.Limit);
+        var added = await StartBlankAsync(cluster, 3);
+        network.Delay(1, 3, TimeSpan.FromMilliseconds(100));
+
+        var adding = leader.AddMemberAsync(added.Address, TestCluster.Limit);
+        ReadOnlyMemory<byte> answer = default;
+        await cluster.UntilAsync(
+            async () =>
+            {
+                try
+                {
+                    answer = await added.Node.ForwardToLeaderAsync(new byte[1], TestCluster.Limit);
+                    return true;
+                }
+                catch (PgraftException e) when (e.Code == StatusCode.NoLeader)
+                {
+                    return false;
+                }
+            },
+            "an answer");
+
+        await adding;
+        Assert.Equal("of a member"u8.ToArray(), answer.ToArray());
     }
 
     // TCP would go on sending for 10 s.
@@ -86,6 +124,14 @@ public sealed class LeaderReachTests
         answer.TrySetResult(new byte[1]);
         await follower.ForwardToLeaderAsync(new byte[1], TestCluster.Limit);
         Assert.Null(follower.Status.LeaderTrouble);
+    }
+
+    private static async Task<TestNode> StartBlankAsync(TestCluster cluster, int nodeId)
+    {
+        var node = cluster.Add(
+            cluster.Prepare(nodeId, PhysicalIo.Instance, TimeProvider.System, founding: false));
+        await node.StartAsync(TestCluster.Limit);
+        return node;
     }
 
     private static CancellationToken Soon() =>
