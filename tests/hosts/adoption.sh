@@ -87,6 +87,7 @@ step_the_manual_sets_up_a_cluster_without_the_program()
         append_to "$host" postgresql.conf "$(block_by_hand 'conf first' | sed "s/= 1$/= $host/; s/1\.11/1.1$host/")"
     done
     run 1 'systemctl restart postgresql'
+    # shellcheck disable=SC2016
     on 1 'cd /; runuser -u postgres -- psql -qX -v ON_ERROR_STOP=1 <<<"$1"' "$(block_by_hand 'sql first')"
     copy_primary_by_hand
     for host in 2 3; do
@@ -108,7 +109,11 @@ step_one_command_a_host_adopts_them_inside_their_units()
     done
     await_healthy
     require_units 1 2 3
-    await 120 on 2 'pgraft check'
+
+    # How fast the disk and the network are is up to the machine.
+    run 2 "pgraft check | grep -vE 'sync of data_dir|round trip'; true"
+    printed 'healthy'
+    ! grep -E '(warning|error):' <<<"$output" || fail "It has findings."
 }
 
 step_adopted_hosts_fail_over_and_come_back_after_a_reboot()
