@@ -78,3 +78,108 @@ $$;
 COMMENT ON FUNCTION pgraft.finish_adoption() IS 'ends this server''s tolerance of members that are not adopted';
 REVOKE ALL ON FUNCTION pgraft.finish_adoption() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgraft.finish_adoption() TO pgraft_admin;
+
+-- What decides whether a client can log in here, for "pgraft check" to compare among the servers.
+-- Passwords are hidden.  Their hash goes only to a role that could copy pg_authid anyway.
+
+CREATE FUNCTION pgraft.get_logins() RETURNS TABLE (source text, fact text, secrets text)
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+	SET standard_conforming_strings = on AS $$
+DECLARE
+	secret CONSTANT text := '^(ldapbindpasswd|radiussecrets)=.*';
+	ident_file text := current_setting('ident_file');
+	ident_bytes bigint := (pg_stat_file(ident_file, true)).size;
+	maps text[];
+BEGIN
+	-- The view exists from PostgreSQL 15 on, and fails without its file.
+	IF to_regclass('pg_catalog.pg_ident_file_mappings') IS NOT NULL AND ident_bytes IS NOT NULL THEN
+		maps := ARRAY(SELECT concat_ws(' ', map_name, sys_name, pg_username)
+			FROM pg_ident_file_mappings WHERE map_name IS NOT NULL);
+	ELSE
+		maps := ARRAY(SELECT btrim(regexp_replace(regexp_replace(line, '#.*', ''), '\s+', ' ', 'g'))
+			FROM string_to_table(encode(pg_read_binary_file(ident_file, 0, ident_bytes, true), 'escape'), E'\n') line);
+	END IF;
+	FOR source, fact, secrets IN
+		SELECT 'pg_hba.conf', concat_ws(' ', type, array_to_string(database, ','), array_to_string(user_name, ','),
+				address || coalesce('/' || (SELECT min(bits) FROM generate_series(0, 128) bits
+					WHERE netmask(set_masklen(netmask::inet, least(bits, masklen(netmask::inet)))) = netmask::inet),
+					' ' || netmask, ''),
+				auth_method, (SELECT string_agg(regexp_replace(o, secret, '\1=********'), ' ') FROM unnest(options) o)),
+			(SELECT encode(sha256(replace(string_agg(o, ' '), '\', '\\')::bytea), 'hex')
+				FROM unnest(options) o, pg_roles
+				WHERE o ~ secret AND rolname = session_user AND (rolsuper OR rolreplication))
+		FROM pg_hba_file_rules WHERE type IS NOT NULL
+		UNION ALL
+		SELECT 'pg_ident.conf', map, NULL FROM unnest(maps) map WHERE map <> ''
+		UNION ALL
+		SELECT name, CASE
+			WHEN name = 'ssl_cert_file' AND setting = current_setting('pgraft.tls_cert_file', true)
+				THEN 'the member''s certificate'
+			WHEN name = 'ssl_cert_file' THEN 'a certificate of the server''s own'
+			WHEN setting = '' THEN 'not set'
+			WHEN name ~ '_(file|dir)$' THEN 'set'
+			ELSE setting END, NULL
+		FROM pg_settings WHERE name IN ('ssl', 'ssl_cert_file', 'ssl_ca_file', 'ssl_crl_file', 'ssl_crl_dir',
+			'ssl_min_protocol_version', 'ssl_max_protocol_version')
+	LOOP
+		-- The files may be in another encoding than the database.
+		BEGIN
+			PERFORM convert_to(fact, 'UTF8');
+		EXCEPTION WHEN character_not_in_repertoire OR untranslatable_character THEN
+			fact := encode(replace(fact, '\', '\\')::bytea, 'escape');
+		END;
+		RETURN NEXT;
+	END LOOP;
+END
+$$;
+COMMENT ON FUNCTION pgraft.get_logins() IS 'this server''s login rules and settings of TLS, to compare servers';
+REVOKE ALL ON FUNCTION pgraft.get_logins() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.get_logins() TO pgraft_admin;
+
+-- Login rules for the whole cluster.  Changes need a superuser, whatever is granted.
+
+CREATE FUNCTION pgraft.change_login_rules(action text, hba text, ident text, before integer) RETURNS boolean
+	AS 'MODULE_PATHNAME', 'pgraft_change_login_rules' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft.change_login_rules(text, text, text, integer) IS
+	'does the work of the functions that change login rules';
+
+CREATE FUNCTION pgraft_add_login_rule(rule text, before integer DEFAULT NULL, ident boolean DEFAULT false)
+	RETURNS boolean LANGUAGE sql VOLATILE
+	RETURN pgraft.change_login_rules('add', rule, CASE WHEN ident THEN rule END, before);
+COMMENT ON FUNCTION pgraft_add_login_rule(text, integer, boolean) IS
+	'adds a line to pg_hba.conf or pg_ident.conf of all servers';
+
+CREATE FUNCTION pgraft_remove_login_rule(rule text, ident boolean DEFAULT false)
+	RETURNS boolean LANGUAGE sql VOLATILE
+	RETURN pgraft.change_login_rules('remove', rule, CASE WHEN ident THEN rule END, NULL);
+COMMENT ON FUNCTION pgraft_remove_login_rule(text, boolean) IS
+	'removes the line with this text or number from pg_hba.conf or pg_ident.conf of all servers';
+
+CREATE FUNCTION pgraft_load_login_rules(hba text DEFAULT NULL, ident text DEFAULT NULL)
+	RETURNS boolean LANGUAGE sql VOLATILE
+	RETURN pgraft.change_login_rules('load', hba, ident, NULL);
+COMMENT ON FUNCTION pgraft_load_login_rules(text, text) IS
+	'replaces the login rules of all servers; without arguments, by this server''s files';
+
+CREATE FUNCTION pgraft_unset_login_rules() RETURNS boolean LANGUAGE sql VOLATILE
+	RETURN pgraft.change_login_rules('unset', NULL, NULL, NULL);
+COMMENT ON FUNCTION pgraft_unset_login_rules() IS 'lets each server go by its own files again, as they are now';
+
+CREATE FUNCTION pgraft.get_login_rules() RETURNS TABLE (file text, number integer, rule text, comment text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_login_rules' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_login_rules() IS 'the rows of pgraft.login_rules';
+CREATE VIEW pgraft.login_rules AS SELECT * FROM pgraft.get_login_rules();
+COMMENT ON VIEW pgraft.login_rules IS 'the login rules that all servers are to have; without any, this server''s';
+
+CREATE FUNCTION pgraft.get_login_rules_status() RETURNS TABLE (node_id integer, state text, problem text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_login_rules_status' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_login_rules_status() IS 'the rows of pgraft.login_rules_status';
+CREATE VIEW pgraft.login_rules_status AS SELECT * FROM pgraft.get_login_rules_status();
+COMMENT ON VIEW pgraft.login_rules_status IS 'how far each server has those rules';
+
+REVOKE ALL ON FUNCTION pgraft.change_login_rules(text, text, text, integer),
+	pgraft_add_login_rule(text, integer, boolean), pgraft_remove_login_rule(text, boolean),
+	pgraft_load_login_rules(text, text), pgraft_unset_login_rules(), pgraft.get_login_rules(),
+	pgraft.get_login_rules_status() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.get_login_rules(), pgraft.get_login_rules_status() TO pgraft_monitor;
+GRANT SELECT ON pgraft.login_rules, pgraft.login_rules_status TO pgraft_monitor;

@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			20u
+#define PGRAFT_ABI_VERSION			21u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -254,8 +254,12 @@ typedef enum PgraftOrderCode
 	PGRAFT_ORDER_SET_TOKENS = 6,	/* by what members are known when they connect */
 	PGRAFT_ORDER_CHECK_UPSTREAMS = 7,	/* start the process that tries the other
 										 * servers */
-	PGRAFT_ORDER_APPLY_SETTINGS = 8 /* the cluster's: epoch is their revision,
-									 * needed says whether for a promotion */
+	PGRAFT_ORDER_APPLY_SETTINGS = 8,	/* the cluster's: epoch is their revision,
+										 * needed says whether for a promotion */
+	PGRAFT_ORDER_TRY_LOGIN_RULES = 9,	/* the error has a rule's index and the parser's
+										 * words: BAD_ARGUMENT if it is invalid,
+										 * WRONG_STATE if it cannot match */
+	PGRAFT_ORDER_RELOAD = 10
 } PgraftOrderCode;
 
 /* What is left to do about the cluster's settings; see SettingsState.cs. */
@@ -469,7 +473,11 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_BEGIN_RESTART = 56,
 	PGRAFT_REQ_RESTART = 57,
 	PGRAFT_REQ_ADD_REPLICA = 58,
-	PGRAFT_REQ_WHY_NEEDED = 59
+	PGRAFT_REQ_WHY_NEEDED = 59,
+	PGRAFT_REQ_CHANGE_LOGIN_RULES = 60,
+	PGRAFT_REQ_SET_LOGIN_RULES = 61,	/* from one member to the leader */
+	PGRAFT_REQ_LOGIN_RULES = 62,
+	PGRAFT_REQ_LOGIN_RULES_STATUS = 63
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

@@ -251,6 +251,13 @@ begin_order(void *argument)
 		case PGRAFT_ORDER_APPLY_SETTINGS:
 			pgraft_apply_settings(order);
 			break;
+		case PGRAFT_ORDER_TRY_LOGIN_RULES:
+			pgraft_try_login_rules(seen);
+			break;
+		case PGRAFT_ORDER_RELOAD:
+			if (kill(PostmasterPid, SIGHUP) != 0)
+				refuse(seen, "cannot reload the configuration");
+			break;
 		case PGRAFT_ORDER_LOOK:
 		case PGRAFT_ORDER_JOIN:
 		case PGRAFT_ORDER_CHECK_UPSTREAMS:

@@ -65,6 +65,10 @@ extern bool pgraft_is_trial_start(void);
 extern void pgraft_confirm_start(void);
 extern void pgraft_take_pending_settings(void);
 
+/* ---- login_rules.c ---- */
+
+extern void pgraft_try_login_rules(PgraftDatabase *seen);
+
 /* ---- crash_restart.c ---- */
 
 extern void pgraft_crash_restart_install(void);

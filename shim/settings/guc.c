@@ -340,6 +340,8 @@ list_settings(int32 *count)
 	for (int i = 0; i < all_count; i++)
 		if (strncmp(all[i]->name, "pgraft.", strlen("pgraft.")) == 0 && !(all[i]->flags & GUC_CUSTOM_PLACEHOLDER))
 			own[(*count)++] = (PgraftSetting) {all[i]->name, value_of(all[i]->name)};
+	own[(*count)++] = (PgraftSetting) {"hba_file", HbaFileName};
+	own[(*count)++] = (PgraftSetting) {"ident_file", IdentFileName};
 	return own;
 }
 

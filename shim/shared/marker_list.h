@@ -26,6 +26,7 @@ PGRAFT_MARKER(SETTINGS, DATA_DIR, "settings", "core", "worker", "once the cluste
 PGRAFT_MARKER(SETTINGS_PENDING, DATA_DIR, "settings.pending", "worker", "postmaster, worker", "while settings wait for a restart")
 PGRAFT_MARKER(SETTINGS_BEFORE, DATA_DIR, "settings.before", "postmaster", "postmaster, worker", "from a start with new settings until the server runs")
 PGRAFT_MARKER(SETTINGS_FAILED, DATA_DIR, "settings.failed", "postmaster", "worker", "from a failed start until the settings change")
+PGRAFT_MARKER(LOGIN_RULES, DATA_DIR, "login_rules", "core", "worker", "from the first trial of login rules on")
 
 /* The WAL archive. */
 PGRAFT_MARKER(ARCHIVE_CLOSED, DATA_DIR, "archive_closed", "postmaster, worker", "scripts", "while a standby cannot know whether its timeline has ended")

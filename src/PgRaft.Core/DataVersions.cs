@@ -5,6 +5,7 @@
 //   2  requests with an id, compare-and-set
 //   3  the failover state of a managed database
 //   4  further sections in that state
+//   5  login rules in that state
 //
 // The rule that makes rolling upgrades work: a member reads all versions from OldestRead to Newest,
 // the leader writes the newest that every member reads, and a snapshot is written in the version of
@@ -31,13 +32,16 @@ public static class DataVersions
     public const int OldestShared = WithFailoverSections;
 
     /// <summary>Newest version that is read and written.</summary>
-    public const int Newest = 4 + Ahead;
+    public const int Newest = 5 + Ahead;
 
     /// <summary>The first that has the failover state.</summary>
     public const int WithFailover = 3;
 
     /// <summary>The first in which that state has sections.</summary>
     public const int WithFailoverSections = 4;
+
+    /// <summary>The first in which that state has login rules.</summary>
+    public const int WithLoginRules = 5;
 
 #if PGRAFT_NEXT_VERSION
     // A build that stands for the next release in tests of upgrades (tests/PgRaft.Upgrade.Tests).

@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 20;
+    public const uint Version = 21;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -26,6 +26,8 @@ internal enum AbiOrder
     SetTokens = 6,
     CheckUpstreams = 7,
     ApplySettings = 8,
+    TryLoginRules = 9,
+    Reload = 10,
 }
 
 internal enum AbiLogLevel

@@ -86,6 +86,12 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             Needed = isForPromotion ? 1 : 0,
         });
 
+    public Task<ServerState> TryLoginRulesAsync() =>
+        RunAsync(new PgraftOrder { Code = (int)AbiOrder.TryLoginRules });
+
+    public Task<ServerState> ReloadAsync() =>
+        RunAsync(new PgraftOrder { Code = (int)AbiOrder.Reload });
+
     public Task<ServerState> CheckUpstreamsAsync() =>
         RunAsync(new PgraftOrder { Code = (int)AbiOrder.CheckUpstreams });
 

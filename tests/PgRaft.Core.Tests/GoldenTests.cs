@@ -180,6 +180,15 @@ public class GoldenTests
     }
 
     [Fact]
+    public void Login_rules_keep_their_format()
+    {
+        Command.TryDecode(Golden("failover_logins_v5"), out var command);
+        Assert.True(FailoverStateFormat.TryDecode(command.Value, out var state));
+        Assert.Equal(new LoginRules(2, "local all all peer\n", "m Zoë z\n"), state.Logins);
+        AssertGolden("failover_logins_v5", CommandEncoder.Failover(state, 5));
+    }
+
+    [Fact]
     public void Snapshot_with_failover_state()
     {
         var restored = Machines.Restored(Golden("snapshot_v3"));

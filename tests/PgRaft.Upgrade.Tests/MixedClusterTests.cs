@@ -76,7 +76,7 @@ public sealed class MixedClusterTests : ServerTest
         var cluster = await MixedAsync();
         var leader = await LedByAsync(cluster, 2);
         await FoundAsync(
-            leader, "data version", "4|notice|an older one is still in use: node 1: reads 4");
+            leader, "data version", "5|notice|an older one is still in use: node 1: reads 5");
         await leader.PutAsync("while", "mixed");
         await cluster.AgreedStateAsync();
 
@@ -86,7 +86,7 @@ public sealed class MixedClusterTests : ServerTest
         await MoveAsync(cluster[3], Releases.Next);
         await MoveAsync(cluster[Old], Releases.Next);
         leader = await cluster.LeaderAsync();
-        await FoundAsync(leader, "data version", "5||");
+        await FoundAsync(leader, "data version", "6||");
         await leader.PutAsync("when", "all are new");
         await cluster.AgreedStateAsync();
 
@@ -97,7 +97,7 @@ public sealed class MixedClusterTests : ServerTest
         await back.StartAsync();
         await back.WaitForStateAsync("ERROR");
         await back.WaitForLogAsync(
-            "log entry \\d+ has version 5, but this pgraft reads only versions up to 4");
+            "log entry \\d+ has version 6, but this pgraft reads only versions up to 5");
         await MoveAsync(back, Releases.Next);
         await cluster.AgreedStateAsync();
     }
@@ -117,8 +117,8 @@ public sealed class MixedClusterTests : ServerTest
                 + $"SELECT pgraft_add_node(2, '127.0.0.1', {old.RaftPort})"));
 
         Assert.Equal("55000", error.SqlState);
-        const string Why = "node 2 \\(pgraft 1.3\\) reads data up to version 4, "
-            + "but node 1 \\(pgraft 1.4\\) has version 5";
+        const string Why = "node 2 \\(pgraft 1.3\\) reads data up to version 5, "
+            + "but node 1 \\(pgraft 1.4\\) has version 6";
         Assert.Matches(Why, error.Detail);
         Assert.Matches($"node 1 is refused, connecting from .*{Why}", old.Log());
         Assert.Equal(1L, await cluster[1].ScalarAsync<long>("SELECT count(*) FROM pgraft.nodes"));
@@ -205,7 +205,7 @@ public sealed class MixedClusterTests : ServerTest
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{id}|True|{(isOld ? Releases.NowVersion : Releases.NextVersion)}|{protocol}|"
-                + $"{(isOld ? 4 : 5)}");
+                + $"{(isOld ? 5 : 6)}");
     }
 
     private static Task<IReadOnlyList<string>> FindingsAsync(TestServer server, string name)

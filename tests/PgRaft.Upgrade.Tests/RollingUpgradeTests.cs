@@ -60,7 +60,7 @@ public sealed class RollingUpgradeTests : ServerTest
 
         var last = await cluster.LeaderAsync();
         Assert.Equal(
-            ["data version|5|", "extension|1.4|", "versions|1.4|"],
+            ["data version|6|", "extension|1.4|", "versions|1.4|"],
             await Poll.UntilAsync(
                 "the upgrade shows as finished", () => last.RowsAsync(steps.Check),
                 rows => rows.All(row => row.EndsWith('|')), Patience));

@@ -169,6 +169,9 @@ public sealed record DatabaseReport
 
     /// <summary>What its machine calls itself; null = not known.</summary>
     public string? HostName { get; init; }
+
+    /// <summary>See <see cref="ServerState.Logins"/>.</summary>
+    public LoginState? Logins { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in

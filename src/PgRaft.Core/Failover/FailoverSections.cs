@@ -7,6 +7,7 @@
 //   u8 5 | u8 count | u16 node_id…                                         witnesses
 //   6 and 7: SettingsSections
 //   u8 8 | u8 count | u16 node_id…                                         read replicas
+//   u8 9 | i64 revision | 2 × (u16 bytes | UTF-8)                          login rules, since 5
 //   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
 //          | u64 to_lsn | i64 pause_ms (-1 = not known) | text cause | text ordered_by
 //   text   u8 bytes | UTF-8
@@ -24,6 +25,7 @@ internal static class FailoverSections
     private const byte Events = 4;
     private const byte Witnesses = 5;
     private const byte Replicas = 8;
+    private const byte Logins = 9;
     private const byte AutomaticStandbys = 1;
     private const byte ChosenFailoverAfter = 2;
 
@@ -70,6 +72,14 @@ internal static class FailoverSections
             bytes.Byte(Replicas);
             WriteAll(bytes, state.Replicas, (b, id) => b.UInt16(id));
         }
+
+        if (state.Logins.Revision > 0)
+        {
+            bytes.Byte(Logins);
+            bytes.Int64(state.Logins.Revision);
+            bytes.LongText(state.Logins.Hba);
+            bytes.LongText(state.Logins.Ident);
+        }
     }
 
     public static FailoverState Read(ref ByteReader reader, FailoverState state)
@@ -94,6 +104,9 @@ internal static class FailoverSections
             Replicas = reader.Skips(Replicas)
                 ? ReadAll(ref reader, FailoverState.MostReplicas, ReadId)
                 : [],
+            Logins = reader.Skips(Logins)
+                ? new(reader.Int64(1), reader.LongText(), reader.LongText())
+                : LoginRules.None,
         };
     }
 

@@ -137,6 +137,9 @@ public sealed record FailoverState
     /// <summary>Of PostgreSQL, for all servers.</summary>
     public ClusterSettings Settings { get; init; } = ClusterSettings.None;
 
+    /// <summary>Of pg_hba.conf and pg_ident.conf, for all servers.</summary>
+    public LoginRules Logins { get; init; } = LoginRules.None;
+
     /// <summary>Null = none was ever ordered.</summary>
     public RestartPlan? Restart { get; init; }
 

@@ -18,7 +18,7 @@ namespace PgRaft.Core.Failover;
 public static class FailoverStateFormat
 {
     /// <summary>More than any state takes.</summary>
-    public const int MaxBytes = 192 * 1024;
+    public const int MaxBytes = 256 * 1024;
 
     /// <summary>Timelines that a history can have: a failover every day for ten years.</summary>
     public const int MostTimelines = 4000;

@@ -55,6 +55,10 @@ internal sealed class DatabaseMember(
             _member.Answer, Volatile.Read(ref _answeredMs), database.NowMs)
         : null;
 
+    /// <summary>This server's login rules.</summary>
+    public LoginFiles Logins { get; } =
+        new(node, database, nodeOptions.DataDirectory, options, logger);
+
     private int SelfId => nodeOptions.Self.NodeId;
 
     // Not managed, and the leader knows it.
@@ -78,6 +82,7 @@ internal sealed class DatabaseMember(
         }
 
         _options = changed;
+        Logins.Reload(changed);
         _alarm.Ring();
     }
 
@@ -231,6 +236,7 @@ internal sealed class DatabaseMember(
 
             if (_seenState is { IsSteady: true } steady && steady.Revision == answer.Revision)
             {
+                Logins.Follow(steady, input.Server);
                 await _settings.FollowAsync(steady, input.Server).ConfigureAwait(false);
             }
 
@@ -254,6 +260,7 @@ internal sealed class DatabaseMember(
     private async Task<MemberInput> ReadInputAsync(FailoverState? failover)
     {
         var server = _settings.Complete(await _server.GetStateAsync().ConfigureAwait(false));
+        server = server with { Logins = Logins.State };
         var current = _options;
         return new MemberInput(
             failover, server, _server.Record, [.. node.GetMembers().Select(m => m.Address.NodeId)],

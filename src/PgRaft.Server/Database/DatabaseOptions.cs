@@ -11,6 +11,12 @@ internal sealed record DatabaseOptions(
     bool IsManaged = false, int Priority = 1, string Address = "", string ConnInfo = "",
     string Zone = "")
 {
+    /// <summary>PostgreSQL's hba_file.</summary>
+    public string HbaFile { get; init; } = "";
+
+    /// <summary>PostgreSQL's ident_file.</summary>
+    public string IdentFile { get; init; } = "";
+
     // A WAL receiver has no timeout while it logs in: on a lost connection it would wait for two
     // hours. The operator's own values come later in the string, and count.
     private const string Keepalives =

@@ -35,6 +35,14 @@ internal interface IDatabase
     /// <summary>Has the server take over the file "settings", of this revision.</summary>
     Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion);
 
+    /// <summary>Has PostgreSQL parse the rules in the file "login_rules". A failure has the index
+    /// of a rule and the parser's words: BadArgument if it is invalid, WrongState if it cannot
+    /// match.</summary>
+    Task<ServerState> TryLoginRulesAsync();
+
+    /// <summary>Signals the postmaster to read its files again.</summary>
+    Task<ServerState> ReloadAsync();
+
     /// <summary>Makes the server a standby by the settings that it has. The process that runs this
     /// ends for it, a moment after the return.</summary>
     Task<ServerState> JoinAsync(JoinKind how, long epoch, string source);

@@ -77,6 +77,9 @@ internal static class ReportExchange
                     Pending = OneLine(report.Settings.Pending),
                     Problem = OneLine(report.Settings.Problem),
                 },
+                Logins = report.Logins is { Problem: { } problem } logins
+                    ? logins with { Problem = OneLine(problem) }
+                    : report.Logins,
                 ApiUrl = OneLine(report.ApiUrl),
                 Zone = OneLine(report.Zone, FailoverState.MostZoneBytes),
                 Checks = report.Checks?.Select(c => c with { Finding = OneLine(c.Finding) })

@@ -32,6 +32,10 @@ internal sealed class AnnouncedDatabase(IDatabase database, Func<string?> apiUrl
     public Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion) =>
         database.ApplySettingsAsync(revision, isForPromotion);
 
+    public Task<ServerState> TryLoginRulesAsync() => database.TryLoginRulesAsync();
+
+    public Task<ServerState> ReloadAsync() => database.ReloadAsync();
+
     public Task<ServerState> CheckUpstreamsAsync() => database.CheckUpstreamsAsync();
 
     public Task<ServerState> JoinAsync(JoinKind how, long epoch, string source) =>

@@ -279,6 +279,7 @@ internal sealed class NodeHost : IAsyncDisposable
             new DatabaseRequests(node, leader, () => _databaseMember, router),
             orders,
             new SettingsRequests(node, leader, orders, router),
+            new LoginRequests(node, leader, () => _databaseMember, orders, router),
             replicas);
         return new RequestDispatcher(
             routes.ToHandlers(),

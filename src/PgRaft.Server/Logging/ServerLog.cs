@@ -107,6 +107,11 @@ internal static partial class ServerLog
     [LoggerMessage(2074, LogLevel.Information, "the database is healthy again")]
     public static partial void DatabaseHealthy(this ILogger logger);
 
+    [LoggerMessage(2075, LogLevel.Warning,
+        "the cluster's login rules replace lines of this server's files; copies are in "
+        + "\"{Directory}\"")]
+    public static partial void LoginFileReplaced(this ILogger logger, string directory);
+
     [LoggerMessage(2071, LogLevel.Information,
         "this server is the primary, and hands Raft leadership to node {NodeId}")]
     public static partial void LeadsElsewhere(this ILogger logger, int nodeId);

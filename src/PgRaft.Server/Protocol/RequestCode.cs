@@ -56,4 +56,8 @@ internal enum RequestCode
     Restart = 57,
     AddReplica = 58,
     WhyNeeded = 59,
+    ChangeLoginRules = 60,
+    SetLoginRules = 61,
+    LoginRules = 62,
+    LoginRulesStatus = 63,
 }

@@ -15,6 +15,7 @@ internal static class DatabaseFindings
         {
             Writes(database), Standbys(database.State, members), FailoverAfter(database.State),
             Maintenance(database), MissingZones(database.State, members), Zones(database),
+            Logins(database),
         }.OfType<Finding>();
 
     private static Finding? Writes(DatabaseView database) =>
@@ -61,6 +62,13 @@ internal static class DatabaseFindings
                 "maintenance", Words.Time(database.State.PausedUntilMs), "warning",
                 "until then a primary that fails is not replaced",
                 "Run pgraft_maintenance(NULL) when the work is done.")
+            : null;
+
+    private static Finding? Logins(DatabaseView database) =>
+        database is { State.Logins.IsShared: true, Server.Logins.Problem: { } problem }
+            ? new(
+                "login rules", null, "warning", problem,
+                "Correct that on this host and reload, or change the rules with \"pgraft hba\".")
             : null;
 
     private static Finding? MissingZones(FailoverState state, int members) =>

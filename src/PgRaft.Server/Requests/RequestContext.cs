@@ -61,6 +61,21 @@ internal sealed class RequestContext(
     /// <summary>Starts reading the arguments, of which there must be so many.</summary>
     public ValueReader Arguments(int count) => new(header, values.Span, count);
 
+    /// <summary>Another request of the same client, within the same time.</summary>
+    /// <param name="code">Its kind.</param>
+    /// <param name="count">Of its arguments.</param>
+    /// <param name="write">Writes them; a response has its values in the same way.</param>
+    public RequestContext As(RequestCode code, int count, Action<ResponseBuilder> write)
+    {
+        using var frame = new ResponseBuilder(new MemoryBudget(Wire.MaxFrameBytes));
+        frame.Begin(header.RequestId);
+        write(frame.Rows(count));
+        return new(
+            header with { Code = code, ValueCount = (uint)count, TimeoutMs = RemainingMs },
+            frame.Finish()[(Wire.LengthBytes + Wire.HeaderBytes)..].ToArray(), forwarded, limit,
+            interim);
+    }
+
     /// <summary>The same request for the leader, with the time that is left.</summary>
     public byte[] ToForwardFrame(RequestId id) =>
         ForwardedRequest.Write(id, header with { TimeoutMs = RemainingMs }, values.Span);

@@ -28,7 +28,7 @@ internal enum RequestKind
 internal sealed record RequestRoutes(
     ClusterRequests Cluster, LogRequests Log, KvRequests Kv, RecoveryRequests Recovery,
     HealthRequests Health, DatabaseRequests Database, DatabaseOrders Orders,
-    SettingsRequests Settings, ReplicaRequests Replicas)
+    SettingsRequests Settings, LoginRequests Logins, ReplicaRequests Replicas)
 {
     private static readonly Dictionary<RequestCode, Route> Table = new()
     {
@@ -83,6 +83,10 @@ internal sealed record RequestRoutes(
         [RequestCode.ConfigStatus] = new(h => h.Settings.GetStatusAsync, Forwardable),
         [RequestCode.BeginRestart] = new(h => h.Settings.BeginRestartAsync, Write | Forwardable),
         [RequestCode.Restart] = new(h => h.Settings.GetRestartAsync, Forwardable),
+        [RequestCode.ChangeLoginRules] = new(h => h.Logins.ChangeAsync, Write),
+        [RequestCode.SetLoginRules] = new(h => h.Logins.SetAsync, Write | Forwardable),
+        [RequestCode.LoginRules] = new(h => h.Logins.GetAsync),
+        [RequestCode.LoginRulesStatus] = new(h => h.Logins.GetStatusAsync, Forwardable),
         [RequestCode.AddReplica] = new(h => h.Replicas.AddAsync, Write | Forwardable),
     };
 

@@ -53,7 +53,11 @@ internal sealed class NodeSettings(IReadOnlyDictionary<string, string> given)
                 Number("metrics_port", 9100)),
             Database = new DatabaseOptions(
                 IsOn("manage_replication"), Number("failover_priority", 1),
-                Text("replication_address"), Text("replication_conninfo"), Text("zone")),
+                Text("replication_address"), Text("replication_conninfo"), Text("zone"))
+            {
+                HbaFile = given.GetValueOrDefault("hba_file", ""),
+                IdentFile = given.GetValueOrDefault("ident_file", ""),
+            },
         }.Checked();
     }
 

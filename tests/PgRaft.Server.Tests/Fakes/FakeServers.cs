@@ -108,6 +108,10 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
     public Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion) =>
         GetStateAsync();
 
+    public Task<ServerState> TryLoginRulesAsync() => GetStateAsync();
+
+    public Task<ServerState> ReloadAsync() => GetStateAsync();
+
     public Task<ServerState> CheckUpstreamsAsync() => GetStateAsync();
 
     public Task<ServerState> SetTokensAsync(IReadOnlyList<MemberToken> tokens) => GetStateAsync();

@@ -98,6 +98,7 @@ internal readonly record struct EventLog(
     private FailoverState WithSettings(
         FailoverState before, FailoverState next, LeaderOrder order) =>
         before.Settings.Revision != next.Settings.Revision
+        || before.Logins.Revision != next.Logins.Revision
             ? Add(next, EventKind.Rules, order.Reason ?? "", order)
         : next.Restart is not { } plan || plan.IsRunning == (before.Restart?.IsRunning ?? false)
             ? next

@@ -62,6 +62,7 @@ public static class MemberReport
                 && IsUnanswered(input.Checks, state.Primary),
             ApiUrl = server.ApiUrl,
             Settings = server.Settings,
+            Logins = server.Logins,
             Slots = server.Slots,
 
             // Restored settings may name the primary of an epoch that the member has left.

@@ -165,6 +165,9 @@ public sealed record ServerState
     /// <summary>What its sessions go by. This and the rest do not come from the shim.</summary>
     public Permit Permit { get; init; }
 
+    /// <summary>How far it has the cluster's login rules; null = its release has none.</summary>
+    public LoginState? Logins { get; init; }
+
     /// <summary>The timelines of its WAL by its history files, which do not tell origins.</summary>
     public IReadOnlyList<Timeline> Timelines { get; init; } = [];
 

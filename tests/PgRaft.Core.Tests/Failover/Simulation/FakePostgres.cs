@@ -99,6 +99,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     public SlotCount Slots { get; set; }
 
+    /// <summary>Null = it runs release 1.2.</summary>
+    public LoginState? Logins { get; set; }
+
     public FakeSettings Settings { get; } = new();
 
     /// <summary>The read replicas that have a slot here.</summary>
@@ -286,6 +289,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Token = _token,
         Settings = Settings.State,
         Slots = Slots,
+        Logins = Logins,
         HasLowLimits = Settings.IsTooLow,
         IsRestored = IsRestored,
         IsRecovered = IsRecovered,
