@@ -47,10 +47,13 @@ internal sealed class Views(ClusterAccess cluster, Output output)
     {
         using var session = OpenOrTell(ofFiles);
         var result = session.Row("SELECT state, takes_writes, reason FROM pgraft.database");
+        var (servers, logins) = (ServersOf(session).ToArray(), new LoginComparison());
         JsonNode[] findings =
         [
             .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
-            .. ServersOf(session).SelectMany(m => FindingsOf(m!, session)),
+            .. servers.SelectMany(m => FindingsOf(m!, session, logins)),
+            .. logins.Findings(
+                (int?)servers.FirstOrDefault(m => (string?)m!["role"] == "primary")?["node_id"]),
         ];
         result["findings"] = new JsonArray(findings);
         var lines = findings
@@ -121,7 +124,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
     private IEnumerable<JsonNode?> ServersOf(Session session) =>
         cluster.Members(session).Where(m => (string?)m!["role"] != "witness");
 
-    private IEnumerable<JsonNode> FindingsOf(JsonNode member, Session asked)
+    private IEnumerable<JsonNode> FindingsOf(JsonNode member, Session asked, LoginComparison logins)
     {
         int id = (int)member["node_id"]!;
         try
@@ -135,6 +138,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             string query = session.IsTrue("current_setting('is_superuser')::boolean")
                 ? $"{Findings} UNION ALL {FileErrors} UNION ALL {IgnoredLibraries}"
                 : Findings;
+            logins.Read(id, session);
             return session.Rows(query, id).Select(row => row!.DeepClone());
         }
         catch (CommandException e)
