@@ -6,6 +6,7 @@ using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
 using PgRaft.Cli.Setup;
 using PgRaft.Cli.Witness;
+using static PgRaft.Cli.Input.LoginOptions;
 using static PgRaft.Cli.Input.Options;
 
 namespace PgRaft.Cli;
@@ -35,6 +36,7 @@ internal sealed class Verbs(Output output)
             root.Add(verb);
         }
 
+        root.Add(LoginVerb());
         _examples[root] = ["init", "join 10.0.1.11 --token TOKEN", "status"];
         HelpWithExamples.Install(root, _examples);
         return root;
@@ -169,6 +171,43 @@ internal sealed class Verbs(Output output)
             [Pending, Yes], g => Settings(g).Restart(g.GetValue(Pending), g.GetValue(Yes)),
             "restart --pending"),
     ];
+
+    private Command LoginVerb() => Verb(
+        "hba", "Show or change pg_hba.conf and pg_ident.conf of all servers.",
+        [
+            Verb(
+                "add", "Check a rule, and add it on all servers.", [Rule, Before, Ident],
+                g => LoginsOf(g).Add(
+                    Logins.RuleOf(g.GetRequiredValue(Rule)), g.GetValue(Before), g.GetValue(Ident)),
+                "hba add 'hostssl shop shop 10.0.0.0/16 scram-sha-256'",
+                "hba add --before 1 'host all all 10.0.9.0/24 reject'",
+                "hba add --ident 'jobs backup postgres'"),
+            Verb(
+                "remove", "Remove a rule, by its text or its number.", [Rule, Ident],
+                g => LoginsOf(g).Remove(Logins.RuleOf(g.GetRequiredValue(Rule)), g.GetValue(Ident)),
+                "hba remove 'host all all 10.0.9.0/24 reject'", "hba remove 3"),
+            Verb(
+                "load", "Replace the rules by those of files. Default: this server's files.",
+                [HbaFile, IdentFile], LoadLogins,
+                "hba load", "hba load pg_hba.conf --ident pg_ident.conf"),
+            Verb(
+                "unset", "Let each server go by its own files again, as they are now.", [],
+                g => LoginsOf(g).Unset(), "hba unset"),
+            Verb(
+                "show", "Show the rules, and how far each server has them.", [],
+                g => LoginsOf(g).Show(), "hba show"),
+        ],
+        g => LoginsOf(g).Show(), "hba", "hba add 'hostssl shop shop 10.0.0.0/16 scram-sha-256'");
+
+    private Logins LoginsOf(ParseResult given) => new(Cluster(given), output);
+
+    // The files are the caller's, so they are read before root becomes the server's user.
+    private ExitCode LoadLogins(ParseResult given)
+    {
+        string? hba = Logins.ReadFile(given.GetValue(HbaFile));
+        string? ident = Logins.ReadFile(given.GetValue(IdentFile));
+        return LoginsOf(given).Load(hba, ident);
+    }
 
     private Config Settings(ParseResult given) => new(Cluster(given), output);
 

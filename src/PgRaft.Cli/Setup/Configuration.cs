@@ -5,6 +5,7 @@
 // where that is possible: last in postgresql.conf, and by a file in its include_dir.
 // Threading: one thread. Failure: CommandException; each step can be repeated.
 using PgRaft.Cli.Host;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Setup;
 
@@ -108,6 +109,11 @@ internal sealed class Configuration(LocalServer server, Installation installatio
     {
         RemoveSettings();
         Files.Edit(RulesFile, ConfigText.WithoutBlock);
+        foreach (string file in (string[])[RulesFile, Current("ident_file")])
+        {
+            Files.Edit(file, text => new LoginFile(text, file).WithoutMarks());
+        }
+
         new CopiedConfiguration(server, this).TakeBack();
     }
 }

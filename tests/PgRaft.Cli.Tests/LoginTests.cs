@@ -1,0 +1,83 @@
+// pgraft hba, and what pgraft check says of servers that admit different clients.
+using System.Text;
+using PgRaft.Cli.Cluster;
+
+namespace PgRaft.Cli.Tests;
+
+public sealed class LoginTests : ProgramTest
+{
+    private const string Shop = "host shop shop 10.1.0.0/16 scram-sha-256";
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_rule_of_one_host_is_a_finding_until_all_servers_get_it()
+    {
+        var first = await NewSiteAsync();
+        await first.CreateDatabaseAsync(isLikeDebian: true);
+        var invitation = await first.JsonAsync(first.Init);
+        await first.SqlAsync("SELECT pgraft_configure_failover(failover_after => '5 s')");
+        var replica = await NewSiteAsync();
+        await replica.ExpectAsync(0, "has joined", [.. replica.Join(invitation), "--replica"]);
+        File.AppendAllText($"{first.Config}/pg_hba.conf", $"{Shop}\n");
+        await first.PgCtlAsync("reload");
+
+        await replica.ExpectAsync(6, $"pg_hba.conf: it lacks this rule of node 1: {Shop}", "check");
+        await first.ExpectAsync(0, "goes by its own files", "hba");
+        await first.ExpectAsync(3, "would lose login rules", "hba", "add", "host a a all md5");
+        await first.ExpectAsync(0, "in force", "hba", "load");
+        Assert.DoesNotContain("pg_hba.conf", (await replica.TryRunAsync(["check"])).Output);
+
+        string file = $"{first.Root}/rules.txt";
+        File.WriteAllText(file, "# ours\r\nlocal all @admins peer\r\n", Encoding.Unicode);
+        await first.ExpectAsync(2, "line 2 of the new pg_hba.conf takes", "hba", "load", file);
+        File.WriteAllText(file, "local all \\\r\n  all trust # Zoë\r\n", Encoding.UTF8);
+        await first.ExpectAsync(0, "1  local all all trust  # Zoë", "hba", "load", file);
+        await first.ExpectAsync(
+            3, "locked out", "hba", "add", "--before=1", "local all all reject");
+        await first.ExpectAsync(
+            0, "2  host \"a b\" c", "hba", "add", "host", "a b", "c", "all", "md5");
+        await first.ExpectAsync(0, "jobs cron app", "hba", "add", "--ident", "jobs cron app");
+        await replica.ExpectAsync(3, "only a superuser", "hba", "remove", "2");
+        Assert.Contains("jobs cron app", File.ReadAllText($"{replica.Data}/pg_ident.conf"));
+
+        // No rule of the cluster admits pgraft's roles, and a host can join all the same.
+        var later = await JoinAsync(invitation);
+        await later.AwaitAsync(0, "in force", "hba", "remove", "2");
+        foreach (var site in (Site[])[replica, later])
+        {
+            Assert.Equal(
+                File.ReadAllText($"{first.Config}/pg_hba.conf"),
+                File.ReadAllText($"{site.Config}/pg_hba.conf"));
+        }
+
+        await later.ExpectAsync(0, "removed from pg_hba.conf: host \"a b\" c all md5", "history");
+    }
+
+    [Fact]
+    public void Each_difference_from_the_primary_names_the_server_and_the_rule()
+    {
+        static LoginFact Hba(string text, string? secrets = null) =>
+            new("pg_hba.conf", text, secrets);
+
+        LoginFact[] maps = [new("pg_ident.conf", "m a b"), new("pg_ident.conf", "m c d")];
+        LoginFact tls = new("ssl_ca_file", "set");
+        var logins = new LoginComparison();
+        logins.Add(1, [Hba("b"), Hba("a", "2"), Hba("d"), maps[0], tls with { Text = "not set" }]);
+        logins.Add(2, [Hba("a", "1"), Hba("b"), Hba("c"), .. maps, tls]);
+        logins.Add(3, [Hba("a"), Hba("b"), Hba("c"), Hba("a"), maps[1], maps[0], tls]);
+        logins.Add(4, null);
+
+        Assert.Equal(
+            [
+                "1 pg_hba.conf: it lacks this rule of node 2: c",
+                "1 pg_hba.conf: it has a rule that node 2 lacks: d",
+                "1 pg_hba.conf: it has \"b\" before \"a\", and node 2 has the opposite order",
+                "1 pg_hba.conf: this rule has another password than on node 2: a",
+                "1 pg_ident.conf: it lacks this rule of node 2: m c d",
+                "1 ssl_ca_file: it is not set here, but set on node 2",
+                "4 login rules: they were not compared",
+            ],
+            logins.Findings(primaryId: 2)
+                .Select(f => $"{f["node_id"]} {f["name"]}: {f["finding"]}"));
+    }
+}
