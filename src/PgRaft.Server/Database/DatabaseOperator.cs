@@ -126,10 +126,10 @@ internal sealed class DatabaseOperator(DatabaseLeader leader, string caller)
     }
 
     /// <summary>Returns when it has begun: the caller's own server may be the first.</summary>
-    public Task BeginRestartAsync(bool isForAll, CancellationToken token)
+    public Task BeginRestartAsync(bool isForAll, bool isHeld, CancellationToken token)
     {
         var cluster = leader.Use((_, view) => view);
-        return ChangeAsync(o => o.BeginRestart(isForAll, cluster), token);
+        return ChangeAsync(o => o.BeginRestart(isForAll, cluster, isHeld), token);
     }
 
     /// <summary>Returns when an order's state is agreed on.</summary>

@@ -58,12 +58,19 @@ internal sealed class SettingsRequests(
 
     public ValueTask BeginRestartAsync(RequestContext context, ResponseBuilder response)
     {
-        var arguments = context.Arguments(2);
-        var (isPendingOnly, role) = (arguments.ReadBool(), arguments.ReadNullableText());
+        // pgraft.hold_restart has one argument more than pgraft_begin_restart.
+        bool hasHold = context.Header.ValueCount == 3;
+        var arguments = context.Arguments(hasHold ? 3 : 2);
+        bool isPendingOnly = arguments.ReadBool();
+        bool? isHeld = hasHold ? arguments.ReadBool() : null;
+        string? role = arguments.ReadNullableText();
         arguments.End();
         return OrderAsync(context, response, role, async o =>
         {
-            await o.BeginRestartAsync(!isPendingOnly, context.Token).ConfigureAwait(false);
+            var change = isHeld == false
+                ? o.ChangeAsync(orders => orders.ReleaseRestart(), context.Token)
+                : o.BeginRestartAsync(!isPendingOnly, isHeld == true, context.Token);
+            await change.ConfigureAwait(false);
             response.Rows(1).Bool(true);
         });
     }

@@ -173,8 +173,11 @@ public readonly struct OperatorOrders(
     }
 
     /// <summary>Restarts the servers one after another, if the first step can begin now.</summary>
+    /// <param name="isForAll">Also those without a pending setting.</param>
+    /// <param name="cluster">As the leader sees it.</param>
+    /// <param name="isHeld">The switchover waits for <see cref="ReleaseRestart"/>.</param>
     /// <returns>No proposal if that is running already.</returns>
-    public LeaderOrder BeginRestart(bool isForAll, ClusterView cluster)
+    public LeaderOrder BeginRestart(bool isForAll, ClusterView cluster, bool isHeld = false)
     {
         if (state.Restart is { IsRunning: true } running && (running.IsForAll || !isForAll))
         {
@@ -191,8 +194,15 @@ public readonly struct OperatorOrders(
             ? throw new PgraftException(
                 StatusCode.WrongState, $"no server was restarted: {obstacle}", null,
                 "See pgraft.cluster and pgraft.config_status, or restart the servers by hand.")
-            : LeaderOrder.Propose(state, state with { Restart = plan }, null);
+            : LeaderOrder.Propose(
+                state, state with { Restart = plan with { IsHeld = isHeld } }, null);
     }
+
+    /// <summary>Lets a restart go on with its switchover.</summary>
+    /// <returns>No proposal if none is held.</returns>
+    public LeaderOrder ReleaseRestart() => state.Restart is { IsHeld: true } plan
+        ? LeaderOrder.Propose(state, state with { Restart = plan with { IsHeld = false } }, null)
+        : default;
 
     /// <summary>The same as <see cref="GetSettings"/> for the read replicas.</summary>
     public (int NodeId, SettingsState? Settings)[] GetReplicaSettings()

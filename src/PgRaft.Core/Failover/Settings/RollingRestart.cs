@@ -12,6 +12,9 @@ internal sealed class RollingRestart(
     // A restart must not continue hours later, when a server is back.
     private const int WaitLimitMs = 600_000;
 
+    // The program that holds a switchover may be gone. Its own wait lasts at most half as long.
+    private const int HoldLimitMs = 120_000;
+
     private IEnumerable<MemberObservation> Heard => seen.Members.Where(m => seen.Hears(state, m));
 
     private bool HasSwitched => plan.FormerPrimary != 0;
@@ -24,6 +27,11 @@ internal sealed class RollingRestart(
             : plan.FormerPrimary == state.Primary ? Stop("the switchover has failed")
             : plan.NodeId != 0 ? AwaitServer()
             : WhyNotReady() ?? Choose();
+        if (plan.IsHeld && order.Proposal is { Successor: not 0 } && waitedMs < HoldLimitMs)
+        {
+            return Wait(RestartPlan.HeldReason);
+        }
+
         return order.Proposal is null && waitedMs > WaitLimitMs
             ? Stop($"for ten minutes: {order.Reason}")
             : order;

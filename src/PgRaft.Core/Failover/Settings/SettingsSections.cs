@@ -17,6 +17,9 @@ internal static class SettingsSections
     private const byte ForAll = 2;
     private const byte ForPromotion = 4;
 
+    // In place of the failure, which a running restart lacks. Release 1.2 would refuse a new flag.
+    private const string Held = "held";
+
     public static void Write(ByteWriter bytes, ClusterSettings settings)
     {
         if (settings.Revision == 0)
@@ -42,7 +45,7 @@ internal static class SettingsSections
         bytes.UInt16(plan.FormerPrimary);
         bytes.UInt16(plan.NodeId);
         bytes.Int64((long)plan.Token);
-        bytes.Text(plan.Failure);
+        bytes.Text(plan.IsHeld ? Held : plan.Failure);
         WriteAll(bytes, plan.Done, (b, id) => b.UInt16(id));
     }
 
@@ -58,7 +61,7 @@ internal static class SettingsSections
         }
 
         int flags = reader.Byte(Running | ForAll | ForPromotion);
-        return new RestartPlan
+        var plan = new RestartPlan
         {
             IsRunning = (flags & Running) != 0,
             IsForAll = (flags & ForAll) != 0,
@@ -69,6 +72,9 @@ internal static class SettingsSections
             Failure = reader.Text(byte.MaxValue),
             Done = ReadAll(ref reader, byte.MaxValue, ReadId, least: 0),
         };
+        return plan is { IsRunning: true, Failure: Held }
+            ? plan with { IsHeld = true, Failure = "" }
+            : plan;
     }
 
     private static void Write(ByteWriter bytes, ClusterSetting setting)

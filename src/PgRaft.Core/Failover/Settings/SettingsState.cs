@@ -45,6 +45,10 @@ public readonly record struct SettingsState(
 /// </summary>
 public sealed record RestartPlan
 {
+    /// <summary>What a restart that <see cref="IsHeld"/> waits for at its switchover.</summary>
+    public const string HeldReason =
+        "the switchover waits until \"pgraft restart\" has prepared it";
+
     /// <summary>It has neither finished nor stopped.</summary>
     public bool IsRunning { get; init; }
 
@@ -65,6 +69,9 @@ public sealed record RestartPlan
 
     /// <summary>See <see cref="SettingsMarks.ForPromotion"/>.</summary>
     public bool IsForPromotion { get; init; }
+
+    /// <summary>Its switchover waits for the program, which first pauses the poolers.</summary>
+    public bool IsHeld { get; init; }
 
     /// <summary>Why it has stopped; empty = it has not.</summary>
     public string Failure { get; init; } = "";

@@ -48,6 +48,30 @@ public sealed class RollingRestartScenarios
         Assert.Equal([1, 2, 1], cluster.Nodes.Select(n => n.Server.Settings.Starts));
     }
 
+    [Theory]
+    [InlineData(300, true)]
+    [InlineData(50, true)]
+    [InlineData(300, false)]
+    public void A_held_switchover_waits_for_its_release_or_two_minutes(int limit, bool isReleased)
+    {
+        var cluster = new SimulatedCluster(seed: 3);
+        long epoch = cluster.State!.Epoch;
+        cluster.Order(o => o.SetConfig("max_connections", $"{limit}"));
+        cluster.Order(o => o.BeginRestart(isForAll: false, ViewOf(cluster), isHeld: true));
+
+        cluster.Run(60_000);
+
+        Assert.Equal((epoch, true), (cluster.State.Epoch, cluster.State.Restart!.IsHeld));
+        if (isReleased)
+        {
+            cluster.Order(o => o.ReleaseRestart());
+        }
+
+        cluster.Run(isReleased ? 5000 : 80_000);
+        Assert.Equal(epoch + 1, cluster.State.Epoch);
+        Assert.Equal(("", true), (Outcome(cluster), HaveAll(cluster, limit)));
+    }
+
     [Fact]
     public void It_does_not_begin_if_writes_would_stop()
     {
