@@ -183,3 +183,213 @@ REVOKE ALL ON FUNCTION pgraft.change_login_rules(text, text, text, integer),
 	pgraft.get_login_rules_status() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgraft.get_login_rules(), pgraft.get_login_rules_status() TO pgraft_monitor;
 GRANT SELECT ON pgraft.login_rules, pgraft.login_rules_status TO pgraft_monitor;
+
+-- Poolers.  Each is a role in pgraft_join, so the rules that "pgraft init" has written admit it to
+-- the database postgres and to no other.  Its comment has its address, and its sessions tell its
+-- state in application_name.  pgraft_join is the program's role, and a grant from here would keep
+-- it from being dropped; so three functions are open to all who may use the schema, and check who
+-- calls them.
+
+CREATE FUNCTION pgraft.get_poolers() RETURNS TABLE (
+	name text, address text, pool_mode text, state text, paused_until timestamptz)
+	LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT substr(r.rolname, length('pgraft_') + 1), split_part(place, ' ', 1), split_part(place, ' ', 2),
+		CASE WHEN s.told IS NULL THEN 'not connected'
+			WHEN s.state_change < clock_timestamp() - interval '2 seconds' THEN 'silent'
+			ELSE split_part(s.told, ' until ', 1) END,
+		to_timestamp(substring(s.told FROM '^paused until ([0-9]{13})$')::bigint / 1000.0)
+	FROM pg_roles r CROSS JOIN shobj_description(r.oid, 'pg_authid') place LEFT JOIN LATERAL (
+		SELECT substring(application_name FROM '^pgraft pooler: (.*)') AS told, state_change
+		FROM pg_stat_get_activity(NULL)
+		WHERE usesysid = r.oid AND starts_with(application_name, 'pgraft pooler: ')
+		ORDER BY state_change DESC LIMIT 1) s ON true
+	WHERE starts_with(r.rolname, 'pgraft_pooler_') AND r.rolcanlogin
+		AND pg_has_role(r.oid, to_regrole('pgraft_join'), 'MEMBER')
+$$;
+COMMENT ON FUNCTION pgraft.get_poolers() IS 'the rows of pgraft.poolers';
+CREATE VIEW pgraft.poolers AS SELECT * FROM pgraft.get_poolers();
+COMMENT ON VIEW pgraft.poolers IS 'the poolers, and what each has last told this server';
+
+CREATE FUNCTION pgraft.add_pooler(name text, verifier text, address text, pool_mode text) RETURNS json
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	login text := 'pgraft_' || name;
+BEGIN
+	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user
+			AND starts_with(rolname, 'pgraft_token_') AND rolvaliduntil > clock_timestamp()
+			AND pg_has_role(oid, to_regrole('pgraft_join'), 'MEMBER')) THEN
+		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session has no valid token',
+			HINT = 'Run "pgraft token" on a member.';
+	END IF;
+	IF (name ~ '^pooler_[0-9a-f]{8}$' AND starts_with(verifier, 'SCRAM-SHA-256$')
+			AND address ~ '^[!-~]+$' AND pool_mode IN ('session', 'transaction')) IS NOT TRUE THEN
+		RAISE invalid_parameter_value USING
+			MESSAGE = 'pgraft: a pooler needs a name, a SCRAM verifier, an address and a pool mode',
+			HINT = '"pgraft join --pooler" gives them.';
+	END IF;
+	IF NOT pg_is_in_recovery() THEN
+		IF to_regrole(login) IS NULL THEN
+			EXECUTE format('CREATE ROLE %I IN ROLE pgraft_join', login);
+		END IF;
+		EXECUTE format('ALTER ROLE %I LOGIN PASSWORD %L', login, verifier);
+		EXECUTE format('COMMENT ON ROLE %I IS %L', login, address || ' ' || pool_mode);
+	END IF;
+	RETURN json_build_object('is_added', NOT pg_is_in_recovery(),
+		'servers', (SELECT json_agg(c) FROM (SELECT node_id, c.address, role FROM pgraft.cluster c) c),
+		'trusting_lines', (SELECT string_agg(line_number::text, ', ') FROM pg_hba_file_rules r
+			WHERE type <> 'local' AND auth_method IN ('trust', 'ident') AND r.database <> '{replication}' AND CASE
+				WHEN netmask IS NULL THEN true
+				WHEN family(netmask::inet) = family(inet_client_addr())
+					THEN host(inet_client_addr() & netmask::inet) = host(r.address::inet & netmask::inet) END));
+END
+$$;
+COMMENT ON FUNCTION pgraft.add_pooler(text, text, text, text) IS
+	'creates the role of a pooler, for a token; a standby only names the servers';
+
+CREATE FUNCTION pgraft.remove_pooler(name text) RETURNS boolean
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	unused regrole;
+BEGIN
+	IF (session_user = 'pgraft_' || name OR pg_has_role(session_user, 'pgraft_admin', 'MEMBER')) IS NOT TRUE THEN
+		RAISE insufficient_privilege USING
+			MESSAGE = 'pgraft: only the pooler itself and members of pgraft_admin may remove a pooler';
+	END IF;
+	IF NOT EXISTS (SELECT FROM pgraft.poolers p WHERE p.name = remove_pooler.name) THEN
+		RAISE invalid_parameter_value USING MESSAGE = format('pgraft: there is no pooler %L', name),
+			HINT = '"pgraft status" shows their names.';
+	END IF;
+	EXECUTE format('ALTER ROLE %I NOLOGIN PASSWORD NULL', 'pgraft_' || name);
+
+	-- A session cannot drop its own role, so that stays until the next removal.
+	FOR unused IN SELECT oid FROM pg_roles
+		WHERE rolname ~ '^pgraft_pooler_[0-9a-f]{8}$' AND NOT rolcanlogin AND rolname <> session_user
+	LOOP
+		BEGIN
+			EXECUTE format('DROP ROLE %s', unused);
+		EXCEPTION WHEN dependent_objects_still_exist THEN
+			NULL;
+		END;
+	END LOOP;
+	RETURN true;
+END
+$$;
+COMMENT ON FUNCTION pgraft.remove_pooler(text) IS 'ends the login of a pooler';
+
+-- With a SCRAM verifier nobody can log in; with an MD5 hash anybody can.  Left out too are the roles
+-- that lead to a superuser's rights or to the members' secrets.  Names go as bytes, because those
+-- that were made in another database need not be valid in this one's encoding.
+
+CREATE FUNCTION pgraft.get_pooler_logins() RETURNS json
+	LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH privileged AS MATERIALIZED (
+		SELECT oid FROM pg_authid WHERE rolsuper OR rolreplication OR rolname IN ('pgraft_join',
+			'pg_read_server_files', 'pg_write_server_files', 'pg_execute_server_program'))
+	SELECT json_build_object(
+		'users', (SELECT json_object_agg(
+				encode(decode(replace(rolname, E'\\', E'\\\\'), 'escape'), 'hex'), rolpassword ORDER BY oid)
+			FROM pg_authid r
+			WHERE rolcanlogin AND rolpassword ~ '^SCRAM-SHA-256[$][0-9A-Za-z+/=:$]+$'
+				AND coalesce(rolvaliduntil > now(), true)
+				AND NOT EXISTS (SELECT FROM privileged p WHERE pg_has_role(r.oid, p.oid, 'MEMBER'))),
+		'databases', ARRAY(SELECT datname FROM pg_database
+			WHERE datallowconn AND datname ~ '^[A-Za-z0-9_.-]+$' ORDER BY oid),
+		'authority', ARRAY(SELECT (regexp_matches(
+			encode(pg_read_binary_file(current_setting('pgraft.tls_ca_file')), 'escape'),
+			'-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----', 'g'))[1]))
+$$;
+COMMENT ON FUNCTION pgraft.get_pooler_logins() IS 'the users, databases and authorities that poolers get';
+
+-- Any user can take an advisory lock or send a notification.  So a planned change is announced by
+-- the application_name of an administrator's session, and the notification only wakes the poolers.
+
+CREATE FUNCTION pgraft.pooler_poll(state text, known_logins text) RETURNS json
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	is_primary boolean := NOT pg_is_in_recovery();
+	now_ms bigint := extract(epoch FROM clock_timestamp()) * 1000;
+	change bigint;
+	servers json;
+	logins json;
+	digest text;
+BEGIN
+	IF NOT EXISTS (SELECT FROM pg_authid WHERE rolname = session_user AND rolcanlogin
+			AND starts_with(rolname, 'pgraft_pooler_') AND pg_has_role(oid, to_regrole('pgraft_join'), 'MEMBER')) THEN
+		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session is not that of a pooler',
+			HINT = 'A pooler that was removed must join again.';
+	END IF;
+	PERFORM set_config('application_name', 'pgraft pooler: ' || state, false);
+	IF is_primary THEN
+		SELECT max(until) INTO change FROM (
+			SELECT usesysid, substring(application_name FROM '^pgraft change until ([0-9]{13})$')::bigint AS until
+			FROM pg_stat_get_activity(NULL) WHERE starts_with(application_name, 'pgraft change')) announced
+		WHERE until BETWEEN now_ms AND now_ms + 65000 AND pg_has_role(usesysid, 'pgraft_admin', 'MEMBER');
+	END IF;
+	IF known_logins IS NOT NULL THEN
+		BEGIN
+			PERFORM set_config('pgraft.request_timeout', '200', true);
+			SELECT json_agg(c) INTO servers
+			FROM (SELECT node_id, address, role, note IS NULL AS is_well FROM pgraft.cluster) c;
+		EXCEPTION WHEN OTHERS THEN
+			NULL;				-- No leader has answered, and the pooler keeps its list.
+		END;
+		IF is_primary THEN
+			logins := pgraft.get_pooler_logins();
+			digest := encode(sha256(convert_to(logins::text, 'UTF8')), 'hex');
+		END IF;
+	END IF;
+	RETURN json_build_object('is_primary', is_primary, 'change', change, 'loaded', pg_conf_load_time(),
+		'servers', servers, 'digest', digest, 'logins', CASE WHEN digest <> known_logins THEN logins END);
+END
+$$;
+COMMENT ON FUNCTION pgraft.pooler_poll(text, text) IS
+	'takes the state of a pooler, and tells it what it has to know';
+
+-- A procedure, because the notification goes out at a commit.
+
+CREATE PROCEDURE pgraft.pause_poolers(wait interval DEFAULT '00:00:05') LANGUAGE plpgsql AS $$
+DECLARE
+	give_up timestamptz := pg_catalog.clock_timestamp() + wait;
+	until bigint;
+	late record;
+BEGIN
+	IF (wait BETWEEN interval '0' AND interval '1 minute') IS NOT TRUE THEN
+		RAISE invalid_parameter_value USING MESSAGE = 'pgraft: poolers are waited for at most 1 minute';
+	END IF;
+	IF pg_catalog.pg_is_in_recovery() THEN
+		RAISE object_not_in_prerequisite_state USING MESSAGE = 'pgraft: only the primary can pause the poolers',
+			HINT = 'Connect to the primary, or run "pgraft switchover".';
+	END IF;
+
+	-- Three seconds more are for the change to begin.
+	until := extract(epoch FROM give_up) * 1000 + 3000;
+	PERFORM pg_catalog.set_config('application_name', pg_catalog.concat('pgraft change until ', until), false);
+	NOTIFY pgraft_poolers;
+	LOOP
+		COMMIT;
+		EXIT WHEN pg_catalog.clock_timestamp() >= give_up OR NOT EXISTS (
+			SELECT FROM pgraft.poolers WHERE state NOT IN ('not connected', 'silent')
+				AND paused_until IS DISTINCT FROM pg_catalog.to_timestamp(until / 1000.0));
+		PERFORM pg_catalog.pg_sleep(0.005);
+	END LOOP;
+	FOR late IN SELECT * FROM pgraft.poolers
+		WHERE paused_until IS DISTINCT FROM pg_catalog.to_timestamp(until / 1000.0)
+	LOOP
+		RAISE WARNING 'pgraft: % at % has not paused (%), so its clients may get errors',
+			late.name, late.address, late.state;
+	END LOOP;
+END
+$$;
+COMMENT ON PROCEDURE pgraft.pause_poolers(interval) IS
+	'makes the poolers hold their clients for the switchover that this session orders next';
+
+CREATE FUNCTION pgraft.hold_restart(pending_only boolean, hold boolean) RETURNS boolean
+	AS 'MODULE_PATHNAME', 'pgraft_begin_restart' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft.hold_restart(boolean, boolean) IS
+	'begins a restart that waits before its switchover, or lets that restart continue';
+
+REVOKE ALL ON ROUTINE pgraft.get_poolers(), pgraft.get_pooler_logins(), pgraft.pause_poolers(interval),
+	pgraft.hold_restart(boolean, boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.get_poolers() TO pgraft_monitor;
+GRANT SELECT ON pgraft.poolers TO pgraft_monitor;
+GRANT EXECUTE ON ROUTINE pgraft.pause_poolers(interval), pgraft.hold_restart(boolean, boolean) TO pgraft_admin;

@@ -70,8 +70,12 @@ servers_missing()
         [ ! -x "$TOOLS/usr/bin/pgbackrest" ]; then
         printf 'pgbackrest\n'
     fi
+    if [ "$chosen" != everyday ] && needs_tools_of cli chaos cluster && [ ! -x /usr/sbin/pgbouncer ] &&
+        [ ! -x "$TOOLS/usr/sbin/pgbouncer" ]; then
+        printf 'pgbouncer\n'
+    fi
     [ "$chosen" != everyday ] && needs_tools_of cluster server || return 0
-    for tool in prometheus haproxy pgbouncer; do
+    for tool in prometheus haproxy; do
         [ -x "/usr/bin/$tool" ] || [ -x "/usr/sbin/$tool" ] ||
             [ -n "$(find "$TOOLS" -path "*bin/$tool" 2>/dev/null)" ] || printf '%s\n' "$tool"
     done

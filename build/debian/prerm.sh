@@ -13,7 +13,8 @@ if [ "$1" = remove ]; then
             echo "Install this package again. To take pgraft out, then run: pgraft remove --here -D $data" >&2
         fi
     done
-    grep -ls "/usr/lib/postgresql/$major/bin/pgraft" /etc/systemd/system/pgraft-witness*.service |
+    grep -ls "/usr/lib/postgresql/$major/bin/pgraft" /etc/systemd/system/pgraft-witness*.service \
+        /etc/systemd/system/pgraft-pooler*.service |
         while read -r unit; do
             echo "WARNING: ${unit##*/} will not start again. Install this package again." >&2
         done

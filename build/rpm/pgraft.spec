@@ -16,6 +16,7 @@ Release: %{pgraft_release}
 Summary: Automatic failover inside PostgreSQL %{pgraft_major}
 License: PostgreSQL AND MIT
 Requires: postgresql%{pgraft_major}-server >= %{pgraft_server}
+Suggests: pgbouncer >= 1.18
 Recommends: openssl-libs
 
 %description

@@ -4,6 +4,7 @@ using System.CommandLine;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
+using PgRaft.Cli.Pooler;
 using PgRaft.Cli.Setup;
 using PgRaft.Cli.Witness;
 using static PgRaft.Cli.Input.LoginOptions;
@@ -46,9 +47,12 @@ internal sealed class Verbs(Output output)
         ServerFinder.Find(given.GetValue(DataDirectory));
 
     private static LocalServer Member(ParseResult given) =>
-        WitnessUnit.IsMeant(given.GetValue(DataDirectory))
-            ? throw ServerFinder.OnlyWitness()
+        OwnService.Meant(given.GetValue(DataDirectory)) is { } service
+            ? throw service.NoServer()
             : Server(given);
+
+    private static TimeSpan WaitOf(ParseResult given) =>
+        PlannedChange.ParseLimit(given.GetValue(ChangeWait));
 
     private ClusterAccess Cluster(ParseResult given) => new(Member(given), output);
 
@@ -70,11 +74,12 @@ internal sealed class Verbs(Output output)
             "join", "Copy the database to this host, and add it as a standby.",
             [
                 Contact, TokenText, TokenFile, .. OfMember, Port, Replace, CloneWith, AsWitness,
-                AsReplica, Delay,
+                AsReplica, Delay, AsPooler, PoolMode, AuthorityFile,
             ],
             JoinCluster,
             "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B",
-            "join 10.0.1.11 --token TOKEN --witness", "join 10.0.1.11 --token TOKEN --replica"),
+            "join 10.0.1.11 --token TOKEN --witness", "join 10.0.1.11 --token TOKEN --replica",
+            "join 10.0.1.11 --token TOKEN --pooler --pool-mode transaction"),
         Verb(
             "adopt", "Take over a running server, the primary first. Restarts it once.",
             [
@@ -88,8 +93,12 @@ internal sealed class Verbs(Output output)
             "adopt", "adopt 10.0.1.11 --token TOKEN"),
         Verb(
             "witness", "Run the witness that \"join --witness\" has set up, until it is stopped.",
-            [], g => new WitnessService(WitnessUnit.Find(g.GetValue(DataDirectory))).Run(),
+            [], g => new WitnessService(OwnService.Witness.Find(g.GetValue(DataDirectory))).Run(),
             "witness -D /var/lib/pgraft-witness"),
+        Verb(
+            "pooler", "Run the pooler that \"join --pooler\" has set up, until it is stopped.",
+            [], g => PoolerService.Run(OwnService.Pooler.Find(g.GetValue(DataDirectory))),
+            "pooler -D /var/lib/pgraft-pooler"),
         Verb(
             "reinit", "Copy the database to this standby again. Its old data is set aside.",
             [Yes, StallLimit, CloneWith],
@@ -126,9 +135,10 @@ internal sealed class Verbs(Output output)
     private Command[] OrderVerbs() =>
     [
         Verb(
-            "switchover", "Make another server the primary, without losing a commit.", [To],
-            g => new Orders(Cluster(g), output).Switchover(g.GetValue(To)),
-            "switchover", "switchover --to db2"),
+            "switchover", "Make another server the primary, without losing a commit.",
+            [To, ChangeWait],
+            g => new Orders(Cluster(g), output).Switchover(g.GetValue(To), WaitOf(g)),
+            "switchover", "switchover --to db2 --wait 20s"),
         Verb(
             "failover", "Replace the primary now, whatever its state.", [AcceptLoss, Yes],
             g => new Orders(Cluster(g), output).Failover(g.GetValue(AcceptLoss), g.GetValue(Yes)),
@@ -168,7 +178,8 @@ internal sealed class Verbs(Output output)
             g => Settings(g).Show(), "config", "config set max_connections=300"),
         Verb(
             "restart", "Restart the servers one after another, with one switchover.",
-            [Pending, Yes], g => Settings(g).Restart(g.GetValue(Pending), g.GetValue(Yes)),
+            [Pending, ChangeWait, Yes],
+            g => Settings(g).Restart(g.GetValue(Pending), g.GetValue(Yes), WaitOf(g)),
             "restart --pending"),
     ];
 
@@ -224,9 +235,27 @@ internal sealed class Verbs(Output output)
         }
 
         string? directory = given.GetValue(DataDirectory);
+        string? mode = given.GetValue(PoolMode) is { } m ? PoolerSettings.ParsePoolMode(m) : null;
+        if (given.GetValue(AsPooler))
+        {
+            return options.IsReplica || given.GetValue(AsWitness)
+                ? throw new CommandException(
+                    ExitCode.Usage, "a pooler is neither a witness nor a read replica",
+                    "Run one join for each.")
+                : new PoolerJoin(options, mode, OwnService.Pooler.Prepare(directory), output)
+                    .Run(contact, token.Value);
+        }
+
+        if ((mode ?? options.AuthorityFile) is not null)
+        {
+            throw new CommandException(
+                ExitCode.Usage, "join takes --pool-mode and --ca-file only with --pooler",
+                "A member gets the cluster's authority from the token.");
+        }
+
         if (given.GetValue(AsWitness))
         {
-            return new WitnessJoin(options, WitnessUnit.Prepare(directory), output)
+            return new WitnessJoin(options, OwnService.Witness.Prepare(directory), output)
                 .Run(contact, token.Value);
         }
 
@@ -242,9 +271,11 @@ internal sealed class Verbs(Output output)
         {
             ({ } node, false) =>
                 new Orders(Cluster(given), output).Remove(node, given.GetValue(Yes)),
-            (null, true) => WitnessUnit.IsMeant(directory)
-                ? WitnessRemoval.Run(SetupOptions.Of(given), WitnessUnit.Find(directory), output)
-                : Removal.Run(SetupOptions.Of(given), Server(given), output),
+            (null, true) => OwnService.Meant(directory) is not { } service
+                ? Removal.Run(SetupOptions.Of(given), Server(given), output)
+                : service == OwnService.Witness
+                ? WitnessRemoval.Run(SetupOptions.Of(given), service.Find(directory), output)
+                : PoolerRemoval.Run(SetupOptions.Of(given), service.Find(directory), output),
             _ => throw new CommandException(
                 ExitCode.Usage, "remove needs either NODE or --here",
                 "\"pgraft status\" shows the node ids."),

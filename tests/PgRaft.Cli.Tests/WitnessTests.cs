@@ -1,4 +1,5 @@
 // Two servers and a witness.
+using PgRaft.Cli.Setup;
 using PgRaft.Cli.Witness;
 
 namespace PgRaft.Cli.Tests;
@@ -164,7 +165,8 @@ public sealed class WitnessTests : ProgramTest
     {
         Assert.SkipUnless(File.Exists("/usr/bin/systemd-analyze"), "systemd is not installed");
         string unit = $"{(await NewSiteAsync()).Root}/pgraft-witness.service";
-        File.WriteAllText(unit, WitnessUnit.TextOf(Site.Program, "/srv/100% \"w\"", "postgres"));
+        File.WriteAllText(
+            unit, OwnService.Witness.TextOf(Site.Program, "/srv/100% \"w\"", "postgres"));
 
         var result = await Command.TryRunAsync("systemd-analyze", "verify", unit);
 

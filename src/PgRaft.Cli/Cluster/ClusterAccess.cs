@@ -100,17 +100,20 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         return session;
     }
 
-    public Session OpenPrimary()
+    public Session OpenPrimary() => OpenPrimary(Session.Patient);
+
+    public Session OpenPrimary(int seconds)
     {
         var login = Login ?? throw new CommandException(
             ExitCode.Refused, "this server was not set up by \"pgraft init\" or \"pgraft join\"",
             "\"pgraft adopt\" takes over a cluster that was set up by hand.");
         using var any = Open();
+        any.Seconds = seconds;
         var primary = Members(any).FirstOrDefault(m => (string?)m!["role"] == "primary");
         return login.Open(
             Endpoint.OfMember((string?)primary?["address"]) ?? throw new CommandException(
                 ExitCode.Unavailable, "the cluster has no primary", "See \"pgraft status\"."),
-            Session.Patient);
+            seconds);
     }
 
     /// <summary>The rows of pgraft.cluster. A silent server has the address that it had last.

@@ -1,7 +1,9 @@
 // pgraft config and restart. The leader carries a restart out, so it continues without the program.
 // Threading: one thread. Failure: CommandException with the server's words.
 using System.Text.Json.Nodes;
+using Npgsql;
 using PgRaft.Cli.Witness;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Cluster;
 
@@ -74,29 +76,26 @@ internal sealed class Config(ClusterAccess cluster, Output output)
         return Show(session);
     }
 
-    public ExitCode Restart(bool isPendingOnly, bool isConfirmed)
+    public ExitCode Restart(bool isPendingOnly, bool isConfirmed, TimeSpan wait)
     {
         output.Confirm("This restarts servers, with one switchover. Go on?", isConfirmed);
-        using (var session = cluster.OpenForOrder())
+        BeginRestart(isPendingOnly);
+        var restart = AwaitRestart(RestartPlan.HeldReason);
+        if ((string?)restart["state"] == "running")
         {
-            session.Value($"{session.Schema}.pgraft_begin_restart($1::boolean)", isPendingOnly);
+            PlannedChange? change = null;
+            Wait.Get(output, StepLimit, () =>
+            {
+                using var session = cluster.OpenForOrder();
+                change ??= PlannedChange.Begin(cluster, wait, output);
+                return session.Value("pgraft.hold_restart(true, false)");
+            });
+            using (change)
+            {
+                restart = AwaitRestart(orReason: null);
+            }
         }
 
-        JsonObject restart = [];
-        Wait.For(output, StepLimit, () =>
-        {
-            try
-            {
-                using var session = cluster.Open();
-                restart = session.Row("SELECT * FROM pgraft.restart");
-                return (string?)restart["state"] == "running" ? $"{restart["reason"]}" : null;
-            }
-            catch (CommandException e)
-            {
-                // The server that was asked restarts too.
-                return e.Message;
-            }
-        });
         if ((string?)restart["state"] != "finished")
         {
             throw new CommandException(
@@ -155,6 +154,44 @@ internal sealed class Config(ClusterAccess cluster, Output output)
         value is ['\'', .. var inner, '\''] && !inner.Replace("''", "").Contains('\'')
             ? inner.Replace("''", "'")
             : value;
+
+    // The leader is to wait before the switchover, so that clients can be prepared for it. Neither
+    // the extension's version 1.2 nor a leader of that release can do so.
+    private void BeginRestart(bool isPendingOnly)
+    {
+        using var session = cluster.OpenForOrder();
+        try
+        {
+            session.Value("pgraft.hold_restart($1::boolean, true)", isPendingOnly);
+        }
+        catch (CommandException e) when (e.SqlState
+            is PostgresErrorCodes.UndefinedFunction or PostgresErrorCodes.InvalidParameterValue)
+        {
+            session.Value($"{session.Schema}.pgraft_begin_restart($1::boolean)", isPendingOnly);
+        }
+    }
+
+    // Returns the row of pgraft.restart when that has ended, or waits for the given reason.
+    private JsonObject AwaitRestart(string? orReason)
+    {
+        JsonObject restart = [];
+        Wait.For(output, StepLimit, () =>
+        {
+            try
+            {
+                using var session = cluster.Open();
+                restart = session.Row("SELECT * FROM pgraft.restart");
+                string reason = $"{restart["reason"]}";
+                return (string?)restart["state"] == "running" && reason != orReason ? reason : null;
+            }
+            catch (CommandException e)
+            {
+                // The server that was asked restarts too.
+                return e.Message;
+            }
+        });
+        return restart;
+    }
 
     // "pgraft restart" takes only servers.
     private void WarnOfWitnesses(Session session, string setting)

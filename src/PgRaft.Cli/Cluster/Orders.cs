@@ -8,12 +8,15 @@ namespace PgRaft.Cli.Cluster;
 
 internal sealed class Orders(ClusterAccess cluster, Output output)
 {
-    public ExitCode Switchover(string? target)
+    public ExitCode Switchover(string? target, TimeSpan? wait = null)
     {
         using var session = cluster.OpenForOrder();
-        return ChangePrimary(
-            session, "pgraft_switchover($1::integer)",
-            target is null ? null : NodeIdOf(session, target));
+        int? id = target is null ? null : NodeIdOf(session, target);
+        using var change = session.IsTrue(
+            "$1::integer = (SELECT primary_id FROM pgraft.failover)", id)
+            ? null
+            : PlannedChange.Begin(cluster, wait ?? PlannedChange.UsualLimit, output);
+        return ChangePrimary(session, "pgraft_switchover($1::integer)", id);
     }
 
     public ExitCode Failover(bool acceptsLoss, bool isConfirmed)
@@ -35,6 +38,11 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
 
     public ExitCode Remove(string node, bool isConfirmed)
     {
+        if (node.StartsWith("pooler_", StringComparison.Ordinal))
+        {
+            return RemovePooler(node, isConfirmed);
+        }
+
         using var session = cluster.OpenForOrder();
         int id = NodeIdOf(session, node);
         output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
@@ -43,6 +51,18 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
             "removed", id,
             $"Node {id} is removed. Take it out of connection strings, and run "
                 + "\"pgraft remove --here\" on its host, which stops it and deletes its secrets.");
+    }
+
+    private ExitCode RemovePooler(string name, bool isConfirmed)
+    {
+        output.Confirm($"Remove {name} from the cluster?", isConfirmed);
+        using var primary = cluster.OpenPrimary();
+        primary.AllowWrites();
+        primary.Value("pgraft.remove_pooler($1)", name);
+        return Done(
+            "removed", name,
+            $"{name} is removed, and follows the primary no more. Run \"pgraft remove --here\" on "
+                + "its host, which stops it.");
     }
 
     // "node 2" is how messages name it; "node2" may be a host.

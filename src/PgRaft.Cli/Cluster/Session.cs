@@ -4,6 +4,7 @@
 // connection (SCRAM with channel binding). So its certificate need not be known. Sessions are
 // read-only unless they say otherwise: a primary without a majority admits no others.
 // Threading: one thread at a time. Failure: CommandException.
+using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Npgsql;
@@ -26,6 +27,8 @@ internal sealed class Session : IDisposable
     private readonly NpgsqlDataSource _source;
     private readonly NpgsqlConnection _connection;
 
+    private bool _isNotified;
+
     private Session(Endpoint server, int seconds, NpgsqlConnectionStringBuilder settings)
     {
         (Server, Seconds) = (server, seconds);
@@ -34,24 +37,19 @@ internal sealed class Session : IDisposable
         (settings.Timeout, settings.CancellationTimeout) =
             (Math.Min(seconds, MostConnectSeconds), -1);
         (settings.ApplicationName, settings.ClientEncoding) = ("pgraft", "UTF8");
-        settings.Options = $"{OwnConnections.Options} -c default_transaction_read_only=on";
+        settings.Options ??= $"{OwnConnections.Options} -c default_transaction_read_only=on";
         settings.SslNegotiation = SslNegotiation.Postgres;
         (settings.Pooling, settings.IncludeErrorDetail) = (false, true);
         settings.GssEncryptionMode = GssEncryptionMode.Disable;
         settings.Passfile = FindPasswordFile(OwnConnections.TakeCertificateVariables());
         _source = new NpgsqlSlimDataSourceBuilder(settings.ConnectionString)
             .EnableTransportSecurity()
-            .UseSslClientAuthenticationOptionsCallback(tls => tls.CertificateChainPolicy = new()
-            {
-                // Nothing is fetched for a certificate that does not count.
-                TrustMode = X509ChainTrustMode.CustomRootTrust,
-                RevocationMode = X509RevocationMode.NoCheck,
-                DisableCertificateDownloads = true,
-            })
+            .UseSslClientAuthenticationOptionsCallback(ConfigureTls)
             .ConfigureTypeLoading(types => types.EnableTypeLoading(false)).Build();
         try
         {
             _connection = _source.OpenConnection();
+            _connection.Notification += (_, _) => _isNotified = true;
             if (_connection.PostgreSqlVersion.Major >= OwnConnections.FirstWithTransactionTimeout)
             {
                 Execute("SET transaction_timeout = 0");
@@ -69,6 +67,12 @@ internal sealed class Session : IDisposable
 
     /// <summary>How long an answer may take.</summary>
     public int Seconds { get; set; }
+
+    /// <summary>Those that the server has shown, its own first; none without TLS.</summary>
+    public byte[][] Certificates { get; private set; } = [];
+
+    /// <summary>False while the extension has its version 1.2.</summary>
+    public bool HasPoolers => IsTrue("to_regclass('pgraft.poolers') IS NOT NULL");
 
     /// <summary>The quoted schema of the extension's functions.</summary>
     public string Schema => field ??= (string)Value(
@@ -96,15 +100,14 @@ internal sealed class Session : IDisposable
         }
     }
 
-    public static Session Open(Endpoint server, string user, string password, int seconds) => new(
-        server, seconds, new()
-        {
-            Username = user,
-            Password = password,
-            SslMode = SslMode.Require,
-            ChannelBinding = ChannelBinding.Require,
-            RequireAuth = "ScramSHA256",
-        });
+    public static Session Open(Endpoint server, string user, string password, int seconds) =>
+        new(server, seconds, LoginOf(user, password, options: null));
+
+    /// <summary>One that a primary admits only while it may commit, like an application's.
+    /// </summary>
+    public static Session OpenAsClient(
+        Endpoint server, string user, string password, int seconds) =>
+        new(server, seconds, LoginOf(user, password, OwnConnections.Options));
 
     public void ShowWarnings(Output output) => _connection.Notice += (_, notice) => output.Step(
         notice.Notice.InvariantSeverity == "WARNING" ? "Warning" : "Notice",
@@ -149,10 +152,46 @@ internal sealed class Session : IDisposable
         }
     }
 
+    /// <summary>Returns at once if one has come since the last call.</summary>
+    public void AwaitNotification(int limitMs)
+    {
+        _ = _isNotified || _connection.Wait(limitMs);
+        _isNotified = false;
+    }
+
     public void Dispose()
     {
         _connection.Dispose();
         _source.Dispose();
+    }
+
+    private static NpgsqlConnectionStringBuilder LoginOf(
+        string user, string password, string? options) => new()
+        {
+            Username = user,
+            Password = password,
+            Options = options,
+            SslMode = SslMode.Require,
+            ChannelBinding = ChannelBinding.Require,
+            RequireAuth = "ScramSHA256",
+        };
+
+    private void ConfigureTls(SslClientAuthenticationOptions tls)
+    {
+        // Nothing is fetched for a certificate that does not count.
+        tls.CertificateChainPolicy = new()
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+        };
+        var accepts = tls.RemoteCertificateValidationCallback;
+        tls.RemoteCertificateValidationCallback = (sender, own, chain, errors) =>
+        {
+            Certificates = own is null ? [] :
+                [own.GetRawCertData(), .. chain!.ChainPolicy.ExtraStore.Select(c => c.RawData)];
+            return accepts?.Invoke(sender, own, chain, errors) ?? errors == SslPolicyErrors.None;
+        };
     }
 
     // Npgsql no longer sees HOME.

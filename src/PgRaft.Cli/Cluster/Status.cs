@@ -42,7 +42,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             ["takes_writes"] = null,
             ["reason"] = "no member answers",
         };
-        status["members"] = new JsonArray();
+        (status["members"], status["poolers"]) = (new JsonArray(), new JsonArray());
         using var session = answers[0].Session;
         try
         {
@@ -57,6 +57,9 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                     FROM pgraft.failover
                     """);
                 status["members"] = WithHosts(cluster.Members(session), session);
+                status["poolers"] = session.HasPoolers
+                    ? session.Rows("SELECT * FROM pgraft.poolers ORDER BY address, name")
+                    : [];
             }
         }
         catch (CommandException e)
@@ -120,6 +123,13 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 members, ("NODE", m => m["node_id"]), ("ZONE", m => m["zone"]),
                 ("ADDRESS", m => m["address"] ?? m["host"]), ("ROLE", m => m["role"]),
                 ("COMMITS", m => m["sync"]), ("LAG", LagOf), ("NOTE", m => m["note"])));
+        }
+
+        if (status["poolers"] is JsonArray { Count: > 0 } poolers)
+        {
+            lines.AddRange(["", TextTable.Of(
+                poolers, ("POOLER", p => p["name"]), ("ADDRESS", p => p["address"]),
+                ("POOLING", p => p["pool_mode"]), ("STATE", p => p["state"]))]);
         }
 
         if (status["problems"] is JsonArray { Count: > 0 } problems)

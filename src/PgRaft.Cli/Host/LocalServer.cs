@@ -12,12 +12,12 @@ internal sealed record LocalServer(string Data, string Config)
     /// <summary>Such as 15/main; null = Debian's tools do not know it.</summary>
     public string? DebianName { get; init; }
 
-    /// <summary>There is no server, and the directory has only the member's own files.</summary>
-    public bool IsWitness { get; init; }
+    /// <summary>It is a witness or a pooler, and the directory has only pgraft's files.</summary>
+    public bool HasNoServer { get; init; }
 
     /// <summary>The member's own files. They are beside the data, so that no backup has them.
     /// </summary>
-    public string Home => IsWitness ? Data : $"{Data}.pgraft";
+    public string Home => HasNoServer ? Data : $"{Data}.pgraft";
 
     /// <summary>pgraft.data_dir.</summary>
     public string RaftDirectory => $"{Home}/raft";

@@ -11,10 +11,6 @@ internal static partial class ServerFinder
     private static string DebianRoot =>
         Environment.GetEnvironmentVariable("PG_CLUSTER_CONF_ROOT") ?? "/etc/postgresql";
 
-    public static CommandException OnlyWitness() => new(
-        ExitCode.Usage, "this is a witness, which cannot log in to the database",
-        "Run this on a server's host, or name a server's data directory with -D.");
-
     /// <summary>Those that Debian knows here, or else those of Red Hat.</summary>
     public static LocalServer[] All() => OfDebian().ToArray() is [_, ..] found
         ? found
@@ -24,9 +20,9 @@ internal static partial class ServerFinder
     public static LocalServer Find(string? given)
     {
         given ??= Environment.GetEnvironmentVariable("PGDATA");
-        if (File.Exists($"{given}/witness.conf"))
+        if (Setup.OwnService.In(given) is { } service)
         {
-            throw OnlyWitness();
+            throw service.NoServer();
         }
 
         var server = string.IsNullOrEmpty(given) ? TheOnly() : At(Libc.RealPath(given));

@@ -32,7 +32,8 @@ internal static class Options
         "--zone", "ZONE", "This host's data centre, room or rack.");
 
     public static readonly Option<string> Port = Text(
-        "--port", "PORT", "PostgreSQL's port. Default: this server's, or the cluster's.");
+        "--port", "PORT", "PostgreSQL's port. Default: this server's, or the cluster's."
+            + " A pooler's is 6432, or the next free one.");
 
     public static readonly Option<string> RaftPort = Text(
         "--raft-port", "PORT", "The port for members. Default: 7001, or the next free one.");
@@ -47,7 +48,8 @@ internal static class Options
         "--allow-trust", "Go on although rules without a password become reachable.");
 
     public static readonly Option<string> AuthorityFile = Text(
-        "--ca-file", "FILE", "Your own authority, instead of one that pgraft makes.");
+        "--ca-file", "FILE", "Your own authority, instead of one that pgraft makes."
+            + " For a pooler: that of the servers' own certificates.");
 
     public static readonly Option<string> CertificateFile = Text(
         "--cert-file", "FILE", "This host's certificate from your own authority.");
@@ -71,6 +73,15 @@ internal static class Options
 
     public static readonly Option<bool> AsReplica = Flag(
         "--replica", "Only serve reads: never vote, confirm commits or be promoted.");
+
+    public static readonly Option<bool> AsPooler = Flag(
+        "--pooler", "Run PgBouncer for the cluster. Default of -D: /var/lib/pgraft-pooler.");
+
+    public static readonly Option<string> PoolMode = Text(
+        "--pool-mode", "MODE", "With --pooler: session or transaction. Default: session.");
+
+    public static readonly Option<string> ChangeWait = Text(
+        "--wait", "TIME", "How long transactions and poolers are waited for. Default: 5s.");
 
     public static readonly Option<string> Delay = Text(
         "--delay", "TIME", "With --replica: replay commits so much later, such as 1h.");
@@ -99,7 +110,7 @@ internal static class Options
         "--accept-loss", "Also if acknowledged commits may be lost.");
 
     public static readonly Option<bool> Here = Flag(
-        "--here", "This host's server or witness; also deletes pgraft's settings and secrets.");
+        "--here", "This host's server, witness or pooler, with pgraft's settings and secrets.");
 
     public static readonly Option<bool> Pending = Flag(
         "--pending", "Only servers with a setting that waits for a restart.");
@@ -127,7 +138,7 @@ internal static class Options
 
     public static readonly Argument<string> Node = new("NODE")
     {
-        Description = "Node id, host or host:port.",
+        Description = "Node id, host or host:port; or the name of a pooler.",
         Arity = ArgumentArity.ZeroOrOne,
     };
 

@@ -50,7 +50,9 @@ internal static class ClusterRoles
     /// </summary>
     public static string? HowToDrop(Session session) => (string?)session.Value($"""
         (SELECT format('DROP OWNED BY %s; DROP ROLE %1$s;', string_agg(rolname, ', '))
-        FROM pg_roles WHERE rolname IN ('pgraft_join', '{Role}') HAVING count(*) > 0)
+        FROM pg_roles
+        WHERE rolname IN ('pgraft_join', '{Role}') OR rolname ~ '^pgraft_pooler_[0-9a-f]+$'
+        HAVING count(*) > 0)
         """);
 
     public static bool Exist(Session session) =>

@@ -63,7 +63,7 @@ internal sealed record Enrollment(
     /// <summary>The member's rules of pg_hba.conf.</summary>
     public string[] ReadRules() => ConfigText.RulesOf(Encoding.Latin1.GetString(Hba));
 
-    private static Session LogIn(Endpoint member, JoinToken token)
+    public static Session LogIn(Endpoint member, JoinToken token)
     {
         try
         {

@@ -73,6 +73,21 @@ internal sealed class Secrets(LocalServer server)
         }
     }
 
+    public static X509Extension NameOf(string address)
+    {
+        var names = new SubjectAlternativeNameBuilder();
+        if (IPAddress.TryParse(address, out var numeric))
+        {
+            names.AddIpAddress(numeric);
+        }
+        else
+        {
+            names.AddDnsName(address);
+        }
+
+        return names.Build();
+    }
+
     public void Create(Member member)
     {
         Keep(Secret, () => JoinToken.NewPassword() + "\n");
@@ -87,7 +102,7 @@ internal sealed class Secrets(LocalServer server)
     public void Take(Enrollment enrollment, Member member)
     {
         Keep(Secret, () => enrollment.Secret);
-        if (!server.IsWitness)
+        if (!server.HasNoServer)
         {
             Keep(Password, () => enrollment.Passfile);
         }
@@ -139,20 +154,10 @@ internal sealed class Secrets(LocalServer server)
         using var authority =
             X509Certificate2.CreateFromPemFile(PathOf(Authority), PathOf(AuthorityKey));
         using var key = CreateKey(Key);
-        var names = new SubjectAlternativeNameBuilder();
-        if (IPAddress.TryParse(address, out var numeric))
-        {
-            names.AddIpAddress(numeric);
-        }
-        else
-        {
-            names.AddDnsName(address);
-        }
-
         var request = new CertificateRequest(
             new X500DistinguishedName("CN=pgraft member"), new PublicKey(key),
             HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
-        request.CertificateExtensions.Add(names.Build());
+        request.CertificateExtensions.Add(NameOf(address));
         var (from, until) = (DateTime.Now.AddDays(-1), DateTime.Now.AddYears(1));
         using var issued = request.Create(
             authority, from > authority.NotBefore ? from : authority.NotBefore,

@@ -14,7 +14,6 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
     private static readonly string[] OfServers =
         ["pgraft.data_dir", "pgraft.manage_replication", "pgraft.replication_conninfo"];
 
-    private readonly WitnessService _service = new(witness);
     private readonly WitnessSettings _settings = new(witness);
 
     public ExitCode Run(Endpoint contact, JoinToken token)
@@ -31,9 +30,9 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         var member = Files.Exists(_settings.OwnFile)
             ? Resume()
             : Begin(contact, enrollment, primary);
-        string log = _service.IsRunning
+        string log = OwnService.Witness.IsRunning(witness)
             ? "its log"
-            : WitnessUnit.Start(witness, member.RaftPort, output);
+            : OwnService.Witness.Start(witness, member.RaftPort, output);
         output.Step("Witness", $"node {member.NodeId} at {member.Address}:{member.RaftPort}");
         var admission = new Admission(cluster, options.StallLimit, output);
         try

@@ -20,29 +20,23 @@ internal static class WitnessRemoval
         var settings = new WitnessSettings(witness).ReadOwn();
         string id = settings.GetValueOrDefault("pgraft.node_id", "1");
         string advice = $"Run \"pgraft remove {id}\" on a server's host";
-        var service = new WitnessService(witness);
         using var exclusive = new SetupLock(witness);
-        if (service.IsRunning && CoreSocket.IsMember(witness.RaftDirectory) is not false)
+        bool isRunning = OwnService.Witness.IsRunning(witness);
+        if (isRunning && CoreSocket.IsMember(witness.RaftDirectory) is not false)
         {
             throw new CommandException(
                 ExitCode.Refused, $"this witness is node {id}, and has not heard of its removal",
                 $"{advice} first. If the cluster is gone, stop the witness first.");
         }
 
-        if (!service.IsRunning)
+        if (!isRunning)
         {
             output.Step("Warning", $"the witness is down, and may still be a member. {advice}.");
         }
 
         output.Confirm($"Delete the witness in {witness.Home}?", options.IsConfirmed);
-        WitnessUnit.Remove(witness, settings.GetValueOrDefault("pgraft.port"), output);
-        if (service.IsRunning)
-        {
-            // The process that has written this file still holds its lock.
-            Programs.Run("sh", "-c", "kill \"$0\"", Files.Read(service.PidFile).Trim());
-            Wait.For(output, options.StallLimit, () => service.IsRunning ? "it is stopping" : null);
-        }
-
+        OwnService.Witness.Remove(
+            witness, settings.GetValueOrDefault("pgraft.port"), options.StallLimit, output);
         SetupLock.Clear(witness);
         Array.ForEach(OwnFiles, name => Files.Delete($"{witness.Home}/{name}"));
         output.Result(

@@ -4,7 +4,6 @@
 // its supervisor to start it again.
 using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
-using System.Text;
 using Microsoft.Extensions.Logging;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Setup;
@@ -34,32 +33,11 @@ internal sealed class WitnessService(LocalServer witness) : IStatusSink, ILogSin
     private bool _isEnding;
     private int _dropped;
 
-    public bool IsRunning
-    {
-        get
-        {
-            using var file = SetupLock.TryLock(PidFile);
-            return file is null;
-        }
-    }
-
-    public string PidFile => $"{witness.Home}/witness.pid";
-
     public ExitCode Run()
     {
-        if (Owner.Assumed is { } owner)
-        {
-            Libc.Remain(owner);
-        }
-
         var options = _settings.ReadOptions(Warn);
         _timeouts = (options.Node.ElectionTimeoutMs, options.Node.HeartbeatIntervalMs);
-        Environment.CurrentDirectory = witness.Home;
-        using var pid = SetupLock.TryLock(PidFile)
-            ?? throw new CommandException(ExitCode.Refused, "this witness runs already");
-        pid.SetLength(0);
-        pid.Write(Encoding.ASCII.GetBytes($"{Environment.ProcessId}\n"));
-        pid.Flush();
+        using var pid = OwnService.Witness.Enter(witness);
         InlineCompletions.Enable();
         var host = new NodeHost(options, NodeHost.CreateRaftNode, this, this);
         (_state, _reload) = (host.StateMachine, host.Reload);

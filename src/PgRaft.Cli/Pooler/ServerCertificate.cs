@@ -1,0 +1,40 @@
+// What PgBouncer needs to verify a server. The server has shown this certificate to the pooler, and
+// has proved with the pooler's password that it is its own (SCRAM with channel binding). So one
+// that is self-signed, such as Debian's default, can be trusted as it is.
+// Threading: immutable. Failure: none.
+using System.Security.Cryptography.X509Certificates;
+
+namespace PgRaft.Cli.Pooler;
+
+internal sealed class ServerCertificate(string host, byte[][] shown)
+{
+    /// <summary>In PEM if it is self-signed; otherwise empty.</summary>
+    public string Pinned { get; } = Read(
+        shown[0], own => own.Subject == own.Issuer ? own.ExportCertificatePem() + "\n" : "");
+
+    public bool NamesHost { get; } = Read(shown[0], own => own.MatchesHostname(host));
+
+    /// <summary>Null if PgBouncer will accept it.</summary>
+    /// <param name="ofCluster">The cluster's authorities, in PEM.</param>
+    /// <param name="ofUser">Those of --ca-file. They may sign for anybody, so names count.</param>
+    public string? FindProblem(string ofCluster, string ofUser) => Read(shown[0], own =>
+    {
+        using var chain = new X509Chain();
+        var policy = chain.ChainPolicy;
+        (policy.TrustMode, policy.RevocationMode, policy.DisableCertificateDownloads) =
+            (X509ChainTrustMode.CustomRootTrust, X509RevocationMode.NoCheck, true);
+        policy.CustomTrustStore.ImportFromPem($"{ofCluster}\n{ofUser}\n{Pinned}");
+        policy.ExtraStore.AddRange(shown.Select(X509CertificateLoader.LoadCertificate).ToArray());
+        return !chain.Build(own)
+            ? $"its certificate from \"{own.Issuer}\" is not valid here: "
+                + chain.ChainStatus.FirstOrDefault().StatusInformation?.Trim()
+            : ofUser != "" && !NamesHost ? $"its certificate is not for {host}"
+            : null;
+    });
+
+    private static T Read<T>(byte[] bytes, Func<X509Certificate2, T> read)
+    {
+        using var certificate = X509CertificateLoader.LoadCertificate(bytes);
+        return read(certificate);
+    }
+}

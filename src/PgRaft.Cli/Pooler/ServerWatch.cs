@@ -1,0 +1,206 @@
+// The pooler's session on one server. It tells the pooler's state there, and learns whether the
+// server is the primary, and whether a change is planned.
+//
+// Why it is hard: a primary that is replaced may not know it. But this is an ordinary client's
+// session, in which a statement runs on a primary only under a permit, and permits never overlap.
+// So of all servers that have answered as the primary, the one that was asked last is right.
+// Threading: a thread of its own, so that a server that hangs delays no other. It publishes
+// immutable values. Failure: it logs each new reason, and connects again.
+using System.Net;
+using System.Text.Json.Nodes;
+using Npgsql;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Input;
+
+namespace PgRaft.Cli.Pooler;
+
+internal sealed record Target(Endpoint Server, ServerCertificate Certificate);
+
+/// <summary>An answer as the primary.</summary>
+/// <param name="Target">The server.</param>
+/// <param name="AskedMs">When the question went out.</param>
+/// <param name="Change">When the planned change expires, which also names it; null = none.</param>
+internal sealed record Claim(Target Target, long AskedMs, long? Change);
+
+internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, ClusterWatch cluster)
+{
+    private const int CalmMs = 500;
+    private const int HurriedMs = 10;
+    private const int ListsMs = 1000;
+
+    // A primary that hands over ends all sessions, and may end the announcing one before this one.
+    private const int ChangeGoneMs = 100;
+
+    private readonly object _alarm = new();
+    private bool _isWoken;
+    private volatile bool _isEnded;
+    private volatile Claim? _claim;
+    private volatile Target? _standby;
+    private volatile bool _isConnected;
+    private volatile string? _certificateProblem;
+    private volatile IPAddress[] _addresses = [];
+    private long _waitingSinceMs;
+    private long _listedMs;
+    private string? _failure;
+
+    public Endpoint Server => server;
+
+    /// <summary>Its last one, however old; null = it has made none.</summary>
+    public Claim? Claim => _claim;
+
+    /// <summary>Null unless it is connected, and a standby.</summary>
+    public Target? Standby => _standby;
+
+    public bool IsConnected => _isConnected;
+
+    public bool IsVerifiable => _certificateProblem is null;
+
+    /// <summary>For how long it has been asked without any answer, not even an error.</summary>
+    public long SilentMs =>
+        Volatile.Read(ref _waitingSinceMs) is > 0 and var since ? NowMs - since : 0;
+
+    private static long NowMs => Environment.TickCount64;
+
+    public bool IsAt(IPEndPoint place) =>
+        place.Port == server.Port && _addresses.Contains(place.Address);
+
+    public void Start() => new Thread(Run) { IsBackground = true }.Start();
+
+    public void End() => _isEnded = true;
+
+    public void Wake()
+    {
+        lock (_alarm)
+        {
+            _isWoken = true;
+            Monitor.Pulse(_alarm);
+        }
+    }
+
+    private void Run()
+    {
+        while (!_isEnded)
+        {
+            try
+            {
+                BeginWaiting();
+                _addresses = Dns.GetHostAddresses(server.Host);
+                using var session = settings.Open(server, Session.Brief);
+                Watch(session);
+            }
+            catch (Exception e)
+            {
+                Wait.Pause(Fail(CommandException.From(e)));
+            }
+        }
+    }
+
+    // Returns how long to wait. A pooler that was removed must not fill the server's log.
+    private TimeSpan Fail(CommandException failure)
+    {
+        (_isConnected, _standby) = (false, null);
+        if (failure.SqlState is not null)
+        {
+            Volatile.Write(ref _waitingSinceMs, 0);
+        }
+
+        cluster.Wake();
+        if (failure.Message != _failure)
+        {
+            _failure = failure.Message;
+            PoolerLog.Warn(
+                $"no session on {server}: {_failure.Replace($"{server}: ", "")} {failure.Detail}");
+        }
+
+        return TimeSpan.FromMilliseconds(
+            failure.SqlState is PostgresErrorCodes.InvalidPassword
+                or PostgresErrorCodes.InsufficientPrivilege ? 5000
+            : cluster.IsHurried ? 250
+            : 500);
+    }
+
+    // Returns if the server may have a new certificate, which only a new session shows.
+    private void Watch(Session session)
+    {
+        session.Execute("SET idle_session_timeout = '1min'; SET default_transaction_read_only = 0");
+        var target = new Target(server, new(server.Host, session.Certificates));
+        var (isListening, change, goneMs) = (false, (long?)null, (long?)null);
+        var (loaded, authority) = ((string?)null, (string?)null);
+        while (!_isEnded)
+        {
+            long askedMs = NowMs;
+            var answer = Ask(session, isListening);
+            bool isPrimary = (bool)answer["is_primary"]!;
+            _standby = isPrimary ? null : target;
+            if (isPrimary && !isListening)
+            {
+                // That answer may have begun before the promotion, and so without a permit.
+                session.Execute("LISTEN pgraft_poolers");
+                isListening = true;
+                continue;
+            }
+
+            goneMs = answer["change"] is null ? goneMs ?? NowMs : null;
+            change = (long?)answer["change"] ?? (askedMs - goneMs < ChangeGoneMs ? change : null);
+            _claim = isPrimary ? new(target, askedMs, change) : _claim;
+            (_isConnected, _failure) = (true, null);
+            cluster.Take(answer);
+            authority = Verify(target.Certificate, authority);
+            loaded ??= (string?)answer["loaded"];
+            if (target.Certificate.Pinned != "" && loaded != (string?)answer["loaded"]
+                && change is null && !cluster.IsHurried)
+            {
+                return;
+            }
+
+            Rest(session, isPrimary && change is null, change is not null || cluster.IsHurried);
+        }
+    }
+
+    // The lists take longer, so they are left out while the primary changes.
+    private JsonNode Ask(Session session, bool isPrimary)
+    {
+        bool wantsLists = NowMs - _listedMs >= ListsMs
+            && (isPrimary ? !cluster.IsHurried || cluster.Logins is null : cluster.IsLost);
+        _listedMs = wantsLists ? NowMs : _listedMs;
+        BeginWaiting();
+        var answer = session.Value(
+            "pgraft.pooler_poll($1, $2)", cluster.State,
+            wantsLists ? cluster.Logins?.Digest ?? "" : null)!;
+        Volatile.Write(ref _waitingSinceMs, 0);
+        return answer;
+    }
+
+    private void BeginWaiting() => Interlocked.CompareExchange(ref _waitingSinceMs, NowMs, 0);
+
+    // Returns the authority with which it has been checked.
+    private string? Verify(ServerCertificate certificate, string? checkedWith)
+    {
+        string? authority = cluster.Logins?.Authority;
+        if (authority is not null && authority != checkedWith
+            && (_certificateProblem = certificate.FindProblem(authority, settings.UsersAuthorities))
+                is { } problem)
+        {
+            PoolerLog.Warn($"PgBouncer cannot verify {server}: {problem}");
+        }
+
+        return authority;
+    }
+
+    private void Rest(Session session, bool listens, bool isHurried)
+    {
+        if (listens && !isHurried)
+        {
+            // Any user can notify, and must not keep this thread busy.
+            Wait.Pause(TimeSpan.FromMilliseconds(HurriedMs));
+            session.AwaitNotification(CalmMs);
+            return;
+        }
+
+        lock (_alarm)
+        {
+            _ = _isWoken || Monitor.Wait(_alarm, isHurried ? HurriedMs : CalmMs);
+            _isWoken = false;
+        }
+    }
+}
