@@ -92,8 +92,8 @@ internal sealed class LoginComparison
             : found;
     }
 
-    private static JsonNode Finding(
-        int nodeId, string severity, string name, string text, string advice) => new JsonObject
+    private static JsonObject Finding(
+        int nodeId, string severity, string name, string text, string advice) => new()
         {
             ["node_id"] = nodeId,
             ["severity"] = severity,
