@@ -60,11 +60,6 @@ unescaped() {
     printf '%s' "${1//\\n/$'\n'}"
 }
 
-count_of() {
-    local rest=${1//"$2"/}
-    printf '%s' "$(((${#1} - ${#rest}) / ${#2}))"
-}
-
 project_of() {
     case $1 in
         */*) printf '%s' "${1%%/*}" ;;
@@ -81,14 +76,16 @@ complain() {
 }
 
 check_edits() {
-    local j found content
+    # In bytes, bash replaces text in a fraction of the time.
+    local j found content rest LC_ALL=C
     for j in "${!edit_guard[@]}"; do
         if [[ ! -f $top/${edit_file[j]} || -z ${edit_find[j]} ]]; then
             complain "${names[edit_guard[j]]}: no file \"${edit_file[j]}\", or nothing to find in it"
             continue
         fi
         content=$(<"$top/${edit_file[j]}")
-        found=$(count_of "$content" "${edit_find[j]}")
+        rest=${content//"${edit_find[j]}"/}
+        found=$(((${#content} - ${#rest}) / ${#edit_find[j]}))
         [[ $found -eq ${edit_times[j]} ]] ||
             complain "${names[edit_guard[j]]}: found $found times, not ${edit_times[j]}, in" \
                 "${edit_file[j]}: ${edit_find[j]}"
