@@ -22,17 +22,18 @@ public sealed class ArchiveAheadTests : ServerTest
         await WhileKilledAsync(cluster, async server =>
         {
             string to = Directory.CreateDirectory($"{snapshots}/{server.NodeId}").FullName;
-            await Command.RunAsync("cp", "-a", server.DataDirectory, server.DirectoryBeside, to);
+            await Command.RunAsync("cp", "-a", server.DataDirectory, server.MemberDirectory, to);
         });
         Assert.DoesNotContain(Noticed, servers[0].Log(), StringComparison.Ordinal);
         await ArchiveRowAsync(await cluster.SettledAsync(), 7);
 
         await WhileKilledAsync(cluster, async server =>
         {
-            await Command.RunAsync("rm", "-r", server.DataDirectory, server.DirectoryBeside);
+            await Command.RunAsync("rm", "-r", server.DataDirectory, server.MemberDirectory);
             await Command.RunAsync(
                 "cp", "-a", $"{snapshots}/{server.NodeId}/data",
-                $"{snapshots}/{server.NodeId}/beside", $"{Path.GetDirectoryName(server.LogFile)}/");
+                $"{snapshots}/{server.NodeId}/data.pgraft",
+                Path.GetDirectoryName(server.LogFile)!);
         });
 
         var primary = await cluster.PrimaryAsync();
@@ -101,7 +102,7 @@ public sealed class ArchiveAheadTests : ServerTest
     // No other server takes over while the primary starts.
     private async Task<ManagedCluster> StartAsync(int size = 3)
     {
-        var cluster = await ManagedCluster.ByHandAsync(size, server => _archive.Configure(server));
+        var cluster = await ManagedCluster.StartAsync(size, server => _archive.Configure(server));
         Keep(cluster.Servers);
         await cluster.Servers[1].ExecuteAsync("SELECT pgraft_maintenance('1 hour')");
         return cluster;

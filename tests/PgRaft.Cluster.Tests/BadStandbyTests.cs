@@ -13,7 +13,7 @@ public sealed class BadStandbyTests : ServerTest
     [InlineData("frozen")]
     public async Task It_holds_up_no_failover(string fault)
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["pgraft.failover_priority"] = s.NodeId == 2 ? "9" : "1");
         Keep(cluster.Servers);
         var (primary, bad, good) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
@@ -57,7 +57,7 @@ public sealed class BadStandbyTests : ServerTest
     [Fact]
     public async Task One_that_hangs_still_reports_all_that_it_has_confirmed()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, bad) = (cluster.Servers[1], cluster.Servers[2]);
         await cluster.MakeLeaderAsync(cluster.Servers[3]);
@@ -85,7 +85,7 @@ public sealed class BadStandbyTests : ServerTest
     [Fact]
     public async Task One_that_nobody_can_follow_is_found_unasked_and_gets_no_switchover()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, bad) = (cluster.Servers[1], cluster.Servers[2]);
         await File.WriteAllTextAsync(
@@ -110,7 +110,7 @@ public sealed class BadStandbyTests : ServerTest
     [Fact]
     public async Task Those_with_lower_limits_than_the_primary_restart_and_can_replace_it()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
@@ -135,7 +135,7 @@ public sealed class BadStandbyTests : ServerTest
     [Fact]
     public async Task A_connection_string_that_somebody_has_removed_is_put_back()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         const string Receiver = "SELECT coalesce(max(pid), 0) FROM pg_stat_wal_receiver";
         var standby = cluster.Servers[2];
@@ -153,7 +153,7 @@ public sealed class BadStandbyTests : ServerTest
     [Fact]
     public async Task So_are_the_settings_of_a_primary()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
 
@@ -172,7 +172,7 @@ public sealed class BadStandbyTests : ServerTest
     [InlineData("VACUUM (TRUNCATE off) report")]
     public async Task A_query_that_holds_up_replay_is_cancelled_for_a_failover(string conflict)
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["max_standby_streaming_delay"] = "-1",
             prepare: p => p.ExecuteAsync("CREATE TABLE report AS SELECT 1 AS i"));
         Keep(cluster.Servers);
@@ -196,7 +196,7 @@ public sealed class BadStandbyTests : ServerTest
     [Fact]
     public async Task So_is_a_transaction_that_has_given_up_its_snapshot_too_late()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["max_standby_streaming_delay"] = "-1",
             prepare: p => p.ExecuteAsync("CREATE TABLE report AS SELECT 1 AS i"));
         Keep(cluster.Servers);
@@ -221,7 +221,7 @@ public sealed class BadStandbyTests : ServerTest
     [Fact]
     public async Task A_slow_promotion_cancels_no_query_that_is_not_in_its_way()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var next = cluster.Servers[2];
         next.Settings["recovery_end_command"] = "'sleep 0.5'";
@@ -242,7 +242,7 @@ public sealed class BadStandbyTests : ServerTest
     [InlineData("strict", true)]
     public async Task Senders_that_hang_do_not_stop_commits(string mode, bool failsOver)
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await primary.ExecuteAsync($"SELECT pgraft_configure_failover('{mode}')");

@@ -71,7 +71,7 @@ public sealed class CloneTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_standby_whose_WAL_is_gone_is_copied_anew(string cause)
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["max_wal_size"] = s.Settings["min_wal_size"] = "32MB");
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
@@ -99,7 +99,7 @@ public sealed class CloneTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_rewound_standby_whose_WAL_is_lost_is_copied_anew()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[3];
         await standby.StopAsync();
@@ -122,7 +122,7 @@ public sealed class CloneTests : ServerTest
     public async Task A_standby_that_crashes_before_its_data_is_consistent_gets_a_worker()
     {
         const string Follows = "node 3 follows node";
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
         await standby.StopAsync();
@@ -156,7 +156,7 @@ public sealed class CloneTests : ServerTest
     [Trait("Category", "versions")]
     public async Task Nothing_is_left_of_a_timeline_that_was_begun_by_hand()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[3];
 
@@ -205,7 +205,7 @@ public sealed class CloneTests : ServerTest
     public async Task Data_is_copied_from_a_primary_that_needs_the_copier_for_its_majority(
         bool hasRestarted)
     {
-        var cluster = await ManagedCluster.ByHandAsync(size: 2);
+        var cluster = await ManagedCluster.StartAsync(size: 2);
         Keep(cluster.Servers);
         var standby = cluster.Servers[2];
         await ForbidWritingAsync(standby, "pg_serial");
@@ -294,7 +294,7 @@ public sealed class CloneTests : ServerTest
         Assert.Equal(["pgraft.2.1"], ScatteredData.OwnEntriesIn(ScatteredData.WalOf(standby)));
         Assert.Equal(["pgraft.2.1"], ScatteredData.OwnEntriesIn(ScatteredData.SpaceOf(standby)));
         Assert.DoesNotContain(NamesIn(standby.DataDirectory), name => name.StartsWith(
-            "pgraft.", StringComparison.Ordinal));
+            "pgraft.", StringComparison.Ordinal) && name != "pgraft.conf");
     }
 
     private static string[] NamesIn(string directory) =>

@@ -195,7 +195,8 @@ public sealed class ClusterSettingsTests : ServerTest
     [Fact]
     public async Task What_would_harm_all_servers_is_refused()
     {
-        var server = (await StartAsync(1)).Servers[1];
+        // By hand, because the port of the program's layout stays closed by its secret and TLS.
+        var server = Keep((await ManagedCluster.ByHandAsync(size: 1)).Servers)[1];
         await SetAsync(server, "max_connections", "120");
         await server.ExecuteAsync("GRANT EXECUTE ON FUNCTION pgraft_set_config TO pgraft_admin");
         (string Arguments, string State)[] mistakes =
@@ -345,7 +346,7 @@ public sealed class ClusterSettingsTests : ServerTest
 
     private async Task<ManagedCluster> StartAsync(int size = 3)
     {
-        var cluster = await ManagedCluster.ByHandAsync(size);
+        var cluster = await ManagedCluster.StartAsync(size);
         Keep(cluster.Servers);
         return cluster;
     }

@@ -135,7 +135,7 @@ public sealed class CurrentLoginTests : ServerTest
 
     private async Task<(TestServer, TestServer)> StartAsync()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             size: 2, configure: server => server.Settings["pgraft.request_timeout"] = "'80s'",
             prepare: primary => primary.ExecuteAsync(
                 "CREATE TABLE t AS SELECT 'old' AS v; GRANT SELECT ON t TO PUBLIC"));

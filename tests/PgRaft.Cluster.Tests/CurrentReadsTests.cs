@@ -167,7 +167,7 @@ public sealed class CurrentReadsTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_standby_that_has_diverged_is_refused()
     {
-        var cluster = await ManagedCluster.ByHandAsync(size: 5, prepare: PrepareAsync);
+        var cluster = await ManagedCluster.StartAsync(size: 5, prepare: PrepareAsync);
         Keep(cluster.Servers);
         var (old, ahead) = (cluster.Servers[1], cluster.Servers[5]);
         await old.ExecuteAsync("SELECT pgraft_configure_failover('sync', 2, '1 min')");
@@ -210,8 +210,10 @@ public sealed class CurrentReadsTests : ServerTest
     private static async Task IsRefusedWithAsync(
         TestServer standby, TestServer upstream, Wire reader, string reason)
     {
+        // The question takes what this string lacks from pgraft.replication_conninfo.
         await standby.ExecuteAsync(
-            $"ALTER SYSTEM SET primary_conninfo = '{Standby.ConnectionTo(upstream)}'");
+            $"ALTER SYSTEM SET primary_conninfo = '{Standby.ConnectionTo(upstream)} "
+                + "sslmode=disable channel_binding=disable'");
         await standby.ExecuteAsync("SELECT pg_reload_conf()");
         await Poll.UntilAsync(
             $"it has asked node {upstream.NodeId}",
@@ -259,18 +261,9 @@ public sealed class CurrentReadsTests : ServerTest
 
     private async Task<(TestServer, TestServer, TestServer)> StartAsync()
     {
-        string directory = await TestRun.NewDirectoryAsync("tls");
-        using var authority = new Certificates(directory);
-        var (certificate, key) = authority.Issue("server");
-        await Command.GiveToServerUserAsync(certificate);
-        await Command.GiveToServerUserAsync(key);
-        var cluster = await ManagedCluster.ByHandAsync(prepare: PrepareAsync, configure: server =>
-        {
-            server.Settings["max_standby_streaming_delay"] = "-1";
-            server.Settings["ssl"] = "on";
-            server.Settings["ssl_cert_file"] = $"'{certificate}'";
-            server.Settings["ssl_key_file"] = $"'{key}'";
-        });
+        var cluster = await ManagedCluster.StartAsync(
+            prepare: PrepareAsync,
+            configure: server => server.Settings["max_standby_streaming_delay"] = "-1");
         Keep(cluster.Servers);
         return (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
     }

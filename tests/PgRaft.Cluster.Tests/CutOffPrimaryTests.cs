@@ -13,7 +13,7 @@ public sealed class CutOffPrimaryTests : ServerTest
     {
         var network = await HostNetwork.CreateAsync(3);
         Own(network);
-        var cluster = await ManagedCluster.ByHandAsync(placeOf: network.PlaceOf);
+        var cluster = await ManagedCluster.InitAsync(placeOf: network.PlaceOf);
         Keep(cluster.Servers);
         await using var load = await InsertLoad.StartAsync(cluster);
         var old = cluster.Servers[1];

@@ -69,7 +69,7 @@ public sealed class DivergedServerTests : ServerTest
     [Trait("Category", "versions")]
     public async Task A_standby_of_another_epoch_is_refused()
     {
-        var cluster = await ManagedCluster.ByHandAsync(size: 2);
+        var cluster = await ManagedCluster.StartAsync(size: 2);
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         long epoch = await primary.ScalarAsync<long>("SELECT epoch FROM pgraft.failover");

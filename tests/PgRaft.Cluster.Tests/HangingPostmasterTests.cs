@@ -15,7 +15,7 @@ public sealed class HangingPostmasterTests : ServerTest
     [Trait("Category", "timed")]
     public async Task It_is_named_in_the_status_and_hands_over()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (first, third) = (cluster.Servers[1], cluster.Servers[3]);
         await cluster.FollowedAsync(first);

@@ -8,7 +8,7 @@ public sealed class LeavingManagementTests : ServerTest
     [Fact]
     public async Task A_detached_primary_goes_on_alone_and_is_not_replaced()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         Assert.Equal("55000", (await primary.ErrorOfAsync("SELECT pgraft_detach()")).SqlState);
@@ -39,7 +39,7 @@ public sealed class LeavingManagementTests : ServerTest
     public async Task The_slot_of_a_removed_member_goes_once_its_server_has_stopped()
     {
         const string Slots = "SELECT slot_name FROM pg_replication_slots ORDER BY 1";
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         Assert.Equal(["pgraft_2", "pgraft_3"], await cluster.Servers[1].RowsAsync(Slots));
 
@@ -54,7 +54,7 @@ public sealed class LeavingManagementTests : ServerTest
     [Fact]
     public async Task The_last_server_is_made_the_primary_of_a_recovered_cluster()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         await cluster.Servers[1].ExecuteAsync("CREATE TABLE t AS SELECT 1 AS i");
         await cluster.FollowedAsync(cluster.Servers[1]);

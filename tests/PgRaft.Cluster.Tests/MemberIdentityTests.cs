@@ -15,7 +15,7 @@ public sealed class MemberIdentityTests : ServerTest
     [Trait("Category", "versions")]
     public async Task Neither_a_role_nor_a_copy_is_taken_for_a_standby()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["pgraft.replication_conninfo"] =
                 $"'user={TestRun.SuperUser} password=made-up options=''-c work_mem=1MB'''");
         Keep(cluster.Servers);
@@ -63,7 +63,7 @@ public sealed class MemberIdentityTests : ServerTest
     public async Task A_member_with_another_database_neither_commits_nor_calls_itself_primary()
     {
         int[] ports = new int[4];
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => ports[s.NodeId] = HttpPort.Open(s));
         Keep(cluster.Servers);
         var stranger = cluster.Servers[3];
@@ -73,6 +73,7 @@ public sealed class MemberIdentityTests : ServerTest
         await Command.RunPostgresAsync(
             "initdb", "-N", "-A", "trust", "-U", TestRun.SuperUser, stranger.DataDirectory);
         stranger.SettingsFile = "postgresql.auto.conf";
+        stranger.MemberSettings.Clear();
 
         await stranger.StartAsync();
 

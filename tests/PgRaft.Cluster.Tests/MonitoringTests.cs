@@ -209,7 +209,7 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
     public async Task Prometheus_scrapes_every_member()
     {
         var managed = new List<string>();
-        var database = await ManagedCluster.ByHandAsync(configure: server =>
+        var database = await ManagedCluster.StartAsync(configure: server =>
         {
             server.Settings["pgraft.zone"] = $"z{server.NodeId}";
             managed.Add($"'127.0.0.1:{Number(HttpPort.Open(server))}'");

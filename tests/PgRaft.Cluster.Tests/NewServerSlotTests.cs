@@ -211,7 +211,7 @@ public sealed class NewServerSlotTests : ServerTest
 
     private async Task<(ManagedCluster Cluster, TestServer Primary)> StartAsync(int size = 3)
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             size, configure: s => s.Settings["wal_level"] = "logical",
             prepare: s => s.ExecuteAsync("CREATE TABLE load (a int)"));
         Keep(cluster.Servers);

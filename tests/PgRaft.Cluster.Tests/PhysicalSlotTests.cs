@@ -14,7 +14,7 @@ public sealed class PhysicalSlotTests : ServerTest
     [Fact]
     public async Task An_outside_replica_and_pg_receivewal_continue_after_a_failover()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var old = cluster.Servers[1];
         string all = Standby.ConnectionToPrimaryOf(cluster.Servers.Servers);
@@ -42,7 +42,7 @@ public sealed class PhysicalSlotTests : ServerTest
     public async Task The_next_primary_keeps_the_catalog_that_an_outside_replica_decodes_with()
     {
         await StandbyDecoding.RequireAsync();
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["wal_level"] = "logical");
         Keep(cluster.Servers);
         var old = cluster.Servers[1];

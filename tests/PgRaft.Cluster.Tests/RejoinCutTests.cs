@@ -41,7 +41,7 @@ public sealed class RejoinCutTests : ServerTest
         var (made, reason) = await LoopDisk.TryCreateAsync(megabytes: 1024, prefersXfs: false);
         Assert.SkipWhen(made is null, reason);
         using var disk = made;
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: server => server.Settings["fsync"] = server.NodeId == 2 ? "on" : "off",
             prepare: first => first.ExecuteAsync(
                 "CREATE TABLE t AS SELECT i FROM generate_series(1, 1000) i"),
@@ -146,7 +146,9 @@ public sealed class RejoinCutTests : ServerTest
     private static async Task CheckFilesAsync(TestServer standby)
     {
         await ScatteredData.CheckOthersFilesAsync(standby);
-        Assert.Empty(Directory.GetFileSystemEntries(standby.DataDirectory, "pgraft.?*"));
+        Assert.Equal(
+            [standby.MemberSettingsFile],
+            Directory.GetFileSystemEntries(standby.DataDirectory, "pgraft.?*"));
         Assert.False(File.Exists(Path.Combine(standby.DirectoryBeside, "rejoin")));
         Assert.Single(ScatteredData.OwnEntriesIn(ScatteredData.SpaceOf(standby)));
         Assert.Single(Directory.GetDirectories(

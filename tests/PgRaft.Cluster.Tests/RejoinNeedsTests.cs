@@ -10,7 +10,8 @@ public sealed class RejoinNeedsTests : ServerTest
     [Fact]
     public async Task Missing_settings_grants_and_access_are_found_beforehand()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync(
+            configure: s => s.Settings["max_slot_wal_keep_size"] = "-1");
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await FoundAsync(primary, "max_slot_wal_keep_size warning");
@@ -41,7 +42,7 @@ public sealed class RejoinNeedsTests : ServerTest
     [Fact]
     public async Task A_server_that_cannot_become_a_standby_says_why()
     {
-        var cluster = await ManagedCluster.ByHandAsync(configure: s =>
+        var cluster = await ManagedCluster.StartAsync(configure: s =>
         {
             s.Settings["restart_after_crash"] = "off";
             s.Settings["log_min_messages"] = "warning";
@@ -68,7 +69,7 @@ public sealed class RejoinNeedsTests : ServerTest
     [Trait("Category", "versions")]
     public async Task A_mistyped_pg_hba_conf_ends_no_server_at_a_crash_or_a_rewind()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
         var token = TestContext.Current.CancellationToken;
@@ -91,7 +92,7 @@ public sealed class RejoinNeedsTests : ServerTest
     [Fact]
     public async Task A_server_whose_recovery_cannot_be_finished_is_copied()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[3];
         await Command.RunAsync(

@@ -19,7 +19,7 @@ public sealed class RejoinProgramTests : ServerTest
     {
         string bin = await OtherCore.CopyAsync();
         string program = $"{bin}/pgraft";
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.BinDirectory = s.NodeId == 3 ? bin : s.BinDirectory);
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
@@ -51,7 +51,7 @@ public sealed class RejoinProgramTests : ServerTest
     [Trait("Category", "versions")]
     public async Task Only_a_base_backup_of_this_database_is_taken_from_a_clone_command()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             copyOptions: standby => [$"--waldir={ScatteredData.WalOf(standby)}"]);
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
@@ -84,7 +84,7 @@ public sealed class RejoinProgramTests : ServerTest
     [Fact]
     public async Task What_a_clone_command_has_started_ends_with_the_program_or_the_postmaster()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[2];
         string file = $"{standby.DirectoryBeside}/child";

@@ -45,12 +45,16 @@ public sealed class RejoinSafetyTests : ServerTest
     }
 
     // The primary names the port of another server: of another database, then of its own copy.
+    // The standby has a login that the other database accepts too, unlike pgraft's own role.
     [Fact]
     [Trait("Category", "versions")]
     public async Task Data_is_not_replaced_from_another_server_or_in_an_unfit_layout()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
-            configure: s => s.Settings["pgraft.failover_priority"] = s.NodeId == 1 ? "1" : "0");
+        var cluster = await ManagedCluster.StartAsync(configure: s =>
+        {
+            s.Settings["pgraft.failover_priority"] = s.NodeId == 1 ? "1" : "0";
+            s.Settings["pgraft.replication_conninfo"] = $"'user={TestRun.SuperUser}'";
+        });
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[3]);
         var others = Keep(new TestCluster());
@@ -89,7 +93,7 @@ public sealed class RejoinSafetyTests : ServerTest
     [Trait("Category", "versions")]
     public async Task A_standby_takes_no_timeline_from_a_promoted_copy(int primaryId)
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[primaryId], cluster.Servers[3]);
         var copy = await Standby.OfAsync(Keep(new TestCluster()), cluster.Servers[1], 5);
@@ -120,7 +124,7 @@ public sealed class RejoinSafetyTests : ServerTest
     [Trait("Category", "versions")]
     public async Task A_former_primary_with_many_open_savepoints_follows()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (old, next) = (cluster.Servers[1], cluster.Servers[2]);
         await using var session = await old.OpenAsync();

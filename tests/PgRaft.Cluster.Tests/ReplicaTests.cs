@@ -19,7 +19,7 @@ public sealed class ReplicaTests : ServerTest
     [Fact]
     public async Task One_that_was_ahead_is_rewound_and_one_that_is_promoted_may_not_commit()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var old = cluster.Servers[1];
         var replica = await AddAsync(cluster, old, 4);
@@ -55,7 +55,7 @@ public sealed class ReplicaTests : ServerTest
     [Fact]
     public async Task A_standby_of_its_zone_feeds_it_and_it_takes_a_higher_limit()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["pgraft.zone"] = $"z{s.NodeId}");
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
@@ -90,8 +90,11 @@ public sealed class ReplicaTests : ServerTest
     [Fact]
     public async Task The_slot_of_one_that_is_down_is_given_up()
     {
-        var cluster = await ManagedCluster.ByHandAsync(1, s =>
-            (s.Settings["max_wal_size"], s.Settings["min_wal_size"]) = ("32MB", "32MB"));
+        var cluster = await ManagedCluster.StartAsync(1, s =>
+        {
+            s.Settings["max_wal_size"] = s.Settings["min_wal_size"] = "32MB";
+            s.Settings["max_slot_wal_keep_size"] = "-1";
+        });
         Keep(cluster.Servers);
         const string HasSlot =
             "EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'pgraft_2')";
@@ -117,7 +120,7 @@ public sealed class ReplicaTests : ServerTest
     public async Task One_whose_connection_hangs_is_not_shown_as_following()
     {
         const string Row = "FROM pgraft.cluster WHERE node_id = 2";
-        var cluster = await ManagedCluster.ByHandAsync(1);
+        var cluster = await ManagedCluster.StartAsync(1);
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         var replica = await AddAsync(cluster, primary, 2);

@@ -13,7 +13,7 @@ public sealed class RestartedStandbyTests : ServerTest
     [Fact]
     public async Task A_query_that_holds_up_its_replay_is_cancelled_for_a_failover()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: server =>
             {
                 server.Settings["max_standby_streaming_delay"] = "-1";

@@ -187,7 +187,7 @@ public sealed class RestoredDataTests : ServerTest
 
     private async Task<ManagedCluster> ManagedAsync()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         return cluster;
     }

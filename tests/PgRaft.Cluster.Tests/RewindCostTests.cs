@@ -105,7 +105,7 @@ public sealed partial class RewindCostTests : ServerTest
 
     private async Task<ManagedCluster> StartAsync()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: server => server.Settings["max_wal_size"] = "1GB");
         Keep(cluster.Servers);
         return cluster;

@@ -170,7 +170,7 @@ public sealed class RivalTimelineTests : ServerTest
     // Without a restore_command, as if the archive were out of reach at each promotion.
     private async Task<ManagedCluster> StartAsync()
     {
-        var cluster = await ManagedCluster.ByHandAsync(configure: server =>
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             _archive.Configure(server);
             _archive.RefuseExisting(server);

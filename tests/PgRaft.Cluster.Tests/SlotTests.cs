@@ -391,7 +391,7 @@ public sealed class SlotTests : ServerTest
     private async Task<(ManagedCluster Cluster, TestServer Primary)> StartAsync(
         string rules, Action<TestServer>? configure = null)
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: configure ?? (s => s.Settings["wal_level"] = "logical"),
             prepare: s => s.ExecuteAsync("CREATE TABLE load (client int, number int)"));
         Keep(cluster.Servers);

@@ -23,7 +23,7 @@ public sealed class StatusPageDatabaseTests : StatusPageTest
     [FiguresOf("events", "Time", "Change", "Primary", "No writes for", "Ordered by", "Cause")]
     public async Task The_headline_is_true_in_each_state()
     {
-        var cluster = await ManagedCluster.ByHandAsync(configure: server =>
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             Serve(server);
             server.Settings["pgraft.zone"] = $"'eu-{server.NodeId}'";

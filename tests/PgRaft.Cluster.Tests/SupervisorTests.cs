@@ -41,7 +41,7 @@ public sealed class SupervisorTests : ServerTest
     {
         Assert.SkipUnless(TestRun.IsRoot, "needs root to make a namespace");
         Assert.SkipUnless(File.Exists("/lib/systemd/systemd"), "systemd is not installed");
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var server = cluster.Servers[3];
         await server.StopAsync();

@@ -217,7 +217,7 @@ public sealed class UnarchivedWalTests : ServerTest
     // No server can archive when it returns.
     private async Task<ManagedCluster> StartAsync(bool canRestore)
     {
-        var cluster = await ManagedCluster.ByHandAsync(configure: server =>
+        var cluster = await ManagedCluster.StartAsync(configure: server =>
         {
             _archive.Configure(server);
             _archive.RefuseExisting(server);

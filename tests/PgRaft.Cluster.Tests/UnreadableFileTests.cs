@@ -8,7 +8,7 @@ public sealed class UnreadableFileTests : ServerTest
     [Fact]
     public async Task A_guard_whose_file_cannot_be_read_refuses_and_names_the_file()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
         string directory = await standby.ScalarAsync<string>("SHOW pgraft.data_dir");

@@ -14,7 +14,7 @@ public sealed class UpstreamTests : ServerTest
     [Fact]
     public async Task What_would_keep_a_server_from_following_another_is_found_beforehand()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var standby = cluster.Servers[2];
         await cluster.Servers[1].ExecuteAsync("CREATE ROLE follower LOGIN");
@@ -60,7 +60,7 @@ public sealed class UpstreamTests : ServerTest
     [Trait("Category", "slow")]
     public async Task Limits_that_are_lower_than_those_of_another_server_are_found()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         cluster.Servers[2].Settings["max_connections"] = "201";
         cluster.Servers[2].Settings["max_prepared_transactions"] = "77";
@@ -81,7 +81,7 @@ public sealed class UpstreamTests : ServerTest
     [Trait("Category", "slow")]
     public async Task The_trials_ignore_the_settings_of_the_database_and_can_be_cancelled()
     {
-        var cluster = await ManagedCluster.ByHandAsync(size: 2);
+        var cluster = await ManagedCluster.StartAsync(size: 2);
         Keep(cluster.Servers);
         var (primary, standby) = (cluster.Servers[1], cluster.Servers[2]);
         await using var session = await primary.OpenAsync();

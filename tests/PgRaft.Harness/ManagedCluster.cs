@@ -24,7 +24,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     public ProgramSetup? Program { get; private set; }
 
     /// <summary>Makes it with "pgraft init" and "pgraft join". All else is as in
-    /// <see cref="ByHandAsync"/>.</summary>
+    /// <see cref="StartAsync"/>.</summary>
     public static Task<ManagedCluster> InitAsync(
         int size = 3, Action<TestServer>? configure = null,
         Func<TestServer, Task>? prepare = null, Func<int, ServerPlace>? placeOf = null,
@@ -46,39 +46,41 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             await cluster.PauseFailoverAsync("NULL");
         });
 
-    /// <summary>Sets it up by hand; returns when all follow the primary, which is node 1.</summary>
+    /// <summary>Starts it in the program's layout; returns when all follow the primary, which is
+    /// node 1.</summary>
     /// <param name="size">How many members.</param>
     /// <param name="configure">Further settings of each.</param>
     /// <param name="prepare">What the primary has before there are standbys.</param>
     /// <param name="copyOptions">Options of pg_basebackup for each standby.</param>
-    /// <param name="placeOf">Where each member lives, by node id.</param>
+    /// <param name="placeOf">Where each member lives, by node id. The certificate is for the
+    /// loopback address; other addresses need <see cref="InitAsync"/>.</param>
     /// <param name="walDiskOf">Where its WAL lies; null is with its data.</param>
     /// <param name="hasDefaults">Otherwise failover_after is 3 s, which a machine that runs several
     /// clusters keeps more easily.</param>
-    public static Task<ManagedCluster> ByHandAsync(
+    public static Task<ManagedCluster> StartAsync(
         int size = 3, Action<TestServer>? configure = null,
         Func<TestServer, Task>? prepare = null,
         Func<TestServer, string[]>? copyOptions = null, Func<int, ServerPlace>? placeOf = null,
         Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false) =>
         CreateAsync(async cluster =>
         {
-            cluster.Servers.Adopt(await TestServer.CreateAsync(1, place: placeOf?.Invoke(1)));
+            cluster.Servers.Adopt(await ProgramLayout.CreateFirstAsync(placeOf?.Invoke(1)));
             await cluster.MakeServersAsync(
                 size, configure, prepare, copyOptions, placeOf, walDiskOf ?? (_ => null));
             await cluster.ManageAsync(hasDefaults);
         });
 
-    /// <summary>Starts it in the program's layout, with TLS, at the cost of a set-up by hand. All
-    /// else is as in <see cref="ByHandAsync"/>.</summary>
-    public static Task<ManagedCluster> StartAsync(
+    /// <summary>Sets it up without the program and without TLS, for tests of that set-up. All else
+    /// is as in <see cref="StartAsync"/>.</summary>
+    public static Task<ManagedCluster> ByHandAsync(
         int size = 3, Action<TestServer>? configure = null,
-        Func<TestServer, Task>? prepare = null, Func<TestServer, string[]>? copyOptions = null,
-        Func<int, SmallDisk?>? walDiskOf = null, bool hasDefaults = false) =>
+        Func<TestServer, Task>? prepare = null, Func<int, ServerPlace>? placeOf = null,
+        bool hasDefaults = false) =>
         CreateAsync(async cluster =>
         {
-            cluster.Servers.Adopt(await ProgramLayout.CreateFirstAsync());
+            cluster.Servers.Adopt(await TestServer.CreateAsync(1, place: placeOf?.Invoke(1)));
             await cluster.MakeServersAsync(
-                size, configure, prepare, copyOptions, placeOf: null, walDiskOf ?? (_ => null));
+                size, configure, prepare, copyOptions: null, placeOf, walDiskOf: _ => null);
             await cluster.ManageAsync(hasDefaults);
         });
 

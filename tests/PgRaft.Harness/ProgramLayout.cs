@@ -37,10 +37,10 @@ internal static class ProgramLayout
 
     /// <summary>Makes a server with the data that "pgraft init" leaves; it is not started.
     /// </summary>
-    public static async Task<TestServer> CreateFirstAsync()
+    public static async Task<TestServer> CreateFirstAsync(ServerPlace? place)
     {
         var model = await Model.Value;
-        var server = await TestServer.CreateEmptyAsync(1);
+        var server = await TestServer.CreateEmptyAsync(1, place: place);
         await Command.RunAsync(
             "cp", "-a", "--reflink=auto", model.DataDirectory, server.DataDirectory);
         return server;

@@ -14,7 +14,7 @@ public sealed class DatabaseColumnTests : ServerTest
     [ValuesOf("pgraft_node")]
     public async Task Each_server_has_its_role_and_how_far_it_is_behind()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await primary.ExecuteAsync("INSERT INTO probe VALUES (7)");
@@ -61,7 +61,7 @@ public sealed class DatabaseColumnTests : ServerTest
                 max_lag_bytes
             FROM pgraft.failover
             """;
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["pgraft.election_timeout"] = s.NodeId == 2 ? "2s" : "1s");
         Keep(cluster.Servers);
         var server = cluster.Servers[1];

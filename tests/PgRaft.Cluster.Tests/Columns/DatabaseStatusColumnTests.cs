@@ -18,7 +18,7 @@ public sealed class DatabaseStatusColumnTests : ServerTest
     public async Task Five_servers_in_three_zones_survive_the_primarys_zone_as_they_say()
     {
         string[] zones = ["' A '", "A", "B", "b", "'eu west'"];
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             5, s => s.Settings["pgraft.zone"] = zones[s.NodeId - 1]);
         Keep(cluster.Servers);
         var last = cluster.Servers[5];
@@ -63,7 +63,7 @@ public sealed class DatabaseStatusColumnTests : ServerTest
         "ordered_by", "from_lsn", "to_lsn", "pause")]
     public async Task The_history_outlasts_the_servers_and_each_logs_it_once()
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: s => s.Settings["log_min_messages"] = "warning");
         Keep(cluster.Servers);
         var (first, second, third) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
@@ -110,7 +110,7 @@ public sealed class DatabaseStatusColumnTests : ServerTest
     [ValuesOf("pgraft.why_needed")]
     public async Task Each_member_tells_whether_the_leader_can_do_without_a_server()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var first = cluster.Servers[1];
         await cluster.FollowedAsync(first);

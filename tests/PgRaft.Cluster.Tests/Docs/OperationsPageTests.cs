@@ -22,7 +22,7 @@ public sealed class OperationsPageTests : ServerTest
     [Fact]
     public async Task A_primary_under_maintenance_is_restarted_and_stays_the_primary()
     {
-        var cluster = await ManagedCluster.ByHandAsync();
+        var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
         await primary.ExecuteAsync("SELECT pgraft_maintenance('10 min')");

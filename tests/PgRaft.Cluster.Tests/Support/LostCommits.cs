@@ -23,7 +23,7 @@ internal static class LostCommits
 
     public static async Task<ManagedCluster> StartAsync(int connections = 100)
     {
-        var cluster = await ManagedCluster.ByHandAsync(
+        var cluster = await ManagedCluster.StartAsync(
             configure: server => server.Settings["max_connections"] = $"{connections}",
             prepare: primary => primary.ExecuteAsync(Orders));
         await cluster.Servers[1].ExecuteAsync(

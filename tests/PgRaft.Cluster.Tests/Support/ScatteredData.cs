@@ -24,7 +24,7 @@ internal static class ScatteredData
     public static async Task<ManagedCluster> StartAsync()
     {
         string first = "";
-        return await ManagedCluster.ByHandAsync(
+        return await ManagedCluster.StartAsync(
             configure: server =>
             {
                 server.Settings["pgraft.replication_conninfo"] =
