@@ -123,9 +123,10 @@ internal sealed class Verbs(Output output)
             g => new Views(Cluster(g), output).History(), "history"),
         Verb(
             "uri", "Print a connection string that finds the primary, for libpq or another driver.",
-            [Database, Standby, ClientString.For],
+            [Database, Standby, ClientString.For, ClientString.Direct],
             g => new ClientString(Cluster(g), output).Print(
-                g.GetRequiredValue(Database), g.GetValue(Standby), g.GetValue(ClientString.For)),
+                g.GetRequiredValue(Database), g.GetValue(Standby), g.GetValue(ClientString.For),
+                g.GetValue(ClientString.Direct)),
             "uri shop", "uri shop --for jdbc", "uri shop --standby"),
         Verb(
             "completion", "Print the completion for bash.", [], _ => PrintCompletion(),

@@ -49,9 +49,17 @@ public abstract class ClientTest : ProgramTest
     }
 
     /// <summary>One for each client.</summary>
-    private protected Task<string[]> StringsAsync(params string[] options) => Task.WhenAll(
-        Clients.Select(async client => (string)(await Sites[0].JsonAsync(
-            ["uri", "--for", client.Driver, .. options]))["uri"]!));
+    private protected async Task<string[]> StringsAsync(params string[] options)
+    {
+        var strings = new List<string>();
+        foreach (var client in Clients)
+        {
+            var result = await Sites[0].JsonAsync(["uri", "--for", client.Driver, .. options]);
+            strings.Add((string)result["uri"]!);
+        }
+
+        return [.. strings];
+    }
 
     /// <summary>Asks all clients at once. Each answer begins with the driver's name.</summary>
     private protected Task<string[]> AskAllAsync(string order, string[] strings) => Task.WhenAll(

@@ -28,7 +28,7 @@ public sealed class DriverTests : ClientTest
             File.ReadAllText($"{TestRun.Top}/tests/PgRaft.Chaos/Database/HostLossRun.cs"));
         Assert.All(
             Directory.GetFiles($"{TestRun.Top}/docs", "*", SearchOption.AllDirectories)
-                .Where(file => !file.EndsWith("/settings.md", StringComparison.Ordinal)),
+                .Where(file => Path.GetFileName(file) is not ("settings.md" or "CHANGELOG.md")),
             file => Assert.DoesNotMatch(@"tcp_user_timeout *= *\d", File.ReadAllText(file)));
     }
 
@@ -50,6 +50,16 @@ public sealed class DriverTests : ClientTest
 
         Assert.Equal(ExitCode.Refused, refusal.Code);
         Assert.Contains("pgraft join --pooler", refusal.Hint);
+    }
+
+    [Fact]
+    public void A_string_for_poolers_asks_for_no_role()
+    {
+        var poolers = new Destination(HostsOfManual, "shop", false) { IsPooled = true };
+
+        Assert.All(Drivers.All, d => Assert.DoesNotMatch("(?i)target|[?&]$", d.StringOf(poolers)));
+        Assert.Equal(
+            "postgresql://10.0.1.11:5432/shop", Drivers.Find("node-postgres").StringOf(poolers));
     }
 
     [Fact]

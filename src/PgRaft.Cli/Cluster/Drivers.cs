@@ -14,7 +14,14 @@ namespace PgRaft.Cli.Cluster;
 /// <param name="Hosts">In the order in which they are tried.</param>
 /// <param name="Database">Its name, not escaped.</param>
 /// <param name="PrefersStandby">For reads.</param>
-internal sealed record Destination(Endpoint[] Hosts, string Database, bool PrefersStandby);
+internal sealed record Destination(Endpoint[] Hosts, string Database, bool PrefersStandby)
+{
+    /// <summary>The hosts are poolers, which choose the server by the database's name.</summary>
+    public bool IsPooled { get; init; }
+
+    /// <summary>A session has no server of its own, which the driver could reset.</summary>
+    public bool PoolsTransactions { get; init; }
+}
 
 /// <param name="Name">The value of --for.</param>
 /// <param name="StringOf">Without user and password.</param>
@@ -25,9 +32,6 @@ internal static class Drivers
 {
     public const string LibpqTimeouts =
         "connect_timeout=2&keepalives_idle=2&keepalives_interval=1&keepalives_count=3";
-
-    private const string UsePooler =
-        "Run \"pgraft join --pooler\" on the application's host, and then this command again.";
 
     private const string PassesOver =
         "A new connection takes 2 s longer if the lost host is tried first.";
@@ -63,7 +67,10 @@ internal static class Drivers
             "postgres.js", to => UriOf(to, Role(to, "primary"), "connect_timeout=2&keep_alive=2"),
             $"{PassesOver} Before release 4, its query fails then. A client that waits for an "
                 + $"answer gets an error after about 12 s. {SentStatement}"),
-        new("node-postgres", NodePostgres, "This string names one pooler, and needs that."),
+        new(
+            "node-postgres", NodePostgres,
+            "node-postgres takes one host, so it uses only the first pooler. It has no timeouts, "
+                + "so a client can wait without end. Run that pooler on the application's host."),
     ];
 
     public static Driver Find(string name) =>
@@ -73,16 +80,22 @@ internal static class Drivers
             $"Choose one of: {string.Join(", ", All.Select(d => d.Name))}. psql, psycopg and other "
                 + "drivers that are built on libpq take the string for libpq.");
 
-    private static string Role(Destination to, string primary) =>
-        $"target_session_attrs={(to.PrefersStandby ? "prefer-standby" : primary)}";
+    private static string? Role(Destination to, string primary) => to.IsPooled
+        ? null
+        : $"target_session_attrs={(to.PrefersStandby ? "prefer-standby" : primary)}";
 
-    private static string UriOf(Destination to, params string[] parameters) =>
+    private static string UriOf(Destination to, params string?[] parameters) =>
         $"postgresql://{string.Join(',', to.Hosts)}/{Uri.EscapeDataString(to.Database)}"
-        + $"?{string.Join('&', parameters)}";
+        + $"?{Query(parameters)}".TrimEnd('?');
+
+    private static string Query(params string?[] parameters) =>
+        string.Join('&', parameters.OfType<string>());
 
     // With the default of hostRecheckSeconds, it takes the new primary for a standby for 10 s.
     private static string Jdbc(Destination to) => "jdbc:" + UriOf(
-        to, $"targetServerType={(to.PrefersStandby ? "preferSecondary" : "primary")}",
+        to,
+        to.IsPooled ? null
+            : $"targetServerType={(to.PrefersStandby ? "preferSecondary" : "primary")}",
         "hostRecheckSeconds=0", "connectTimeout=2", "tcpKeepAlive=true");
 
     // Npgsql refuses to ask a single host for its role. Its default of 30 s for a command would cut
@@ -92,8 +105,10 @@ internal static class Drivers
         ["Host"] = string.Join(',', to.Hosts),
         ["Database"] = to.Database,
     }.ConnectionString
-        + (to.Hosts.Length == 1 ? "" : ";Host Recheck Seconds=3;Target Session Attributes="
-            + (to.PrefersStandby ? "prefer-standby" : "read-write"))
+        + (to.Hosts.Length == 1 ? "" : ";Host Recheck Seconds=3")
+        + (to.Hosts.Length == 1 || to.IsPooled ? ""
+            : $";Target Session Attributes={(to.PrefersStandby ? "prefer-standby" : "read-write")}")
+        + (to.PoolsTransactions ? ";No Reset On Close=true" : "")
         + ";Timeout=2;Command Timeout=120;Tcp Keepalive=true;Tcp Keepalive Time=2"
         + ";Tcp Keepalive Interval=1";
 
@@ -104,10 +119,12 @@ internal static class Drivers
         return $"postgresql:///{(name == to.Database ? $"{name}?" : $"?dbname={name}&")}"
             + $"host={string.Join(',', to.Hosts.Select(h => h.Host))}"
             + $"&port={string.Join(',', to.Hosts.Select(h => h.Port))}"
-            + $"&{Role(to, "read-write")}&{LibpqTimeouts}";
+            + $"&{Query(Role(to, "read-write"), LibpqTimeouts)}";
     }
 
-    private static string NodePostgres(Destination to) => throw new CommandException(
-        ExitCode.Refused, "node-postgres takes only one host, so it cannot follow the primary",
-        UsePooler);
+    private static string NodePostgres(Destination to) => to.IsPooled
+        ? UriOf(to with { Hosts = to.Hosts[..1] })
+        : throw new CommandException(
+            ExitCode.Refused, "node-postgres takes only one host, so it cannot follow the primary",
+            "Run \"pgraft join --pooler\" on the application's host, and then this command again.");
 }
