@@ -141,6 +141,13 @@ internal sealed class Verbs(Output output)
             g => new Orders(Cluster(g), output).Switchover(g.GetValue(To), WaitOf(g)),
             "switchover", "switchover --to db2 --wait 20s"),
         Verb(
+            "before-stop", "Switch over if this server is the primary. systemd runs this.",
+            [ChangeWait, BeforeStop.Install],
+            g => g.GetValue(BeforeStop.Install)
+                ? StopUnit.Install(Member(g), output)
+                : new BeforeStop(Cluster(g), output).Run(WaitOf(g)),
+            "before-stop && pg_ctl stop", "before-stop --install"),
+        Verb(
             "failover", "Replace the primary now, whatever its state.", [AcceptLoss, Yes],
             g => new Orders(Cluster(g), output).Failover(g.GetValue(AcceptLoss), g.GetValue(Yes)),
             "failover"),

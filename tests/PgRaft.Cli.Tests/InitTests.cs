@@ -1,6 +1,8 @@
 // pgraft init on servers that are in use: it keeps what they have, or changes nothing.
 using Npgsql;
 
+using PgRaft.Cli.Setup;
+
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
@@ -137,7 +139,7 @@ public sealed class InitTests : ProgramTest
         await site.ExpectAsync(0, "pgraft join", init);
     }
 
-    // There is no systemd here: a script answers for it, and /run is the test's own.
+    // There is no systemd here: a script answers for it, and its directories are the test's own.
     [Fact]
     public async Task A_server_of_a_unit_is_found_and_restarted_by_that()
     {
@@ -149,6 +151,7 @@ public sealed class InitTests : ProgramTest
             case $1 in
                 list-unit-files) printf '%s.service on\n' postgresql-15 postgresql@ ;;
                 is-enabled) echo enabled ;;
+                enable) cp /etc/systemd/system/$3 {site.Root}/unit ;;
                 show) echo PG_OOM_ADJUST_VALUE=0 PGDATA={site.Data}/ ;;
                 *) echo $(id -u) $2 $3 >>{site.Root}/calls
                    runuser -u {TestRun.ServerUser} -- {TestRun.BinDirectory}/pg_ctl $2 \
@@ -160,6 +163,7 @@ public sealed class InitTests : ProgramTest
             "unshare", "--mount", "sh", "-ec",
             $"""
             chmod 755 {site.Root}/systemctl; mount -t tmpfs tmpfs /run; mkdir -p /run/systemd/system
+            mount -t tmpfs tmpfs /etc/systemd/system
             export PATH={site.Root}:$PATH PGDATA= PG_CLUSTER_CONF_ROOT=/run/none
             {Site.Program} {string.Join(' ', site.Init)}
             """);
@@ -167,5 +171,8 @@ public sealed class InitTests : ProgramTest
         Assert.Equal(
             ["0 stop postgresql-15.service", "0 start postgresql-15.service"],
             File.ReadAllLines($"{site.Root}/calls"));
+        Assert.Equal(
+            StopUnit.TextOf("postgresql-15.service", Site.Program, site.Data, TestRun.ServerUser),
+            File.ReadAllText($"{site.Root}/unit"));
     }
 }

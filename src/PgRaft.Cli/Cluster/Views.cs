@@ -2,6 +2,7 @@
 // Threading: one thread. Failure: CommandException; a server that cannot be checked is a finding.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Input;
+using PgRaft.Cli.Setup;
 
 namespace PgRaft.Cli.Cluster;
 
@@ -51,6 +52,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         JsonNode[] findings =
         [
             .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
+            .. StopUnit.Of(cluster.Server)?.Finding() is { } ofUnit ? (JsonNode[])[ofUnit] : [],
             .. servers.SelectMany(m => FindingsOf(m!, session, logins)),
             .. logins.Findings(
                 (int?)servers.FirstOrDefault(m => (string?)m!["role"] == "primary")?["node_id"]),

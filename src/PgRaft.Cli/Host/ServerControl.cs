@@ -86,6 +86,13 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
         }
     }
 
+    // The journal is the owner's to write, so root runs no other user's unit by its word. A Debian
+    // cluster goes through its unit also while that is inactive, or it would run outside systemd.
+    public string? FindUnit() => launch.Unit is { } known && Systemd.IsOfOwner(known)
+        ? known
+        : Systemd.Servers().FirstOrDefault(s => s.Data == server.Data).Unit
+            ?? Systemd.UnitOfDebian(server);
+
     private static void Check(string action, ProgramResult result)
     {
         if (result.Status != 0)
@@ -95,13 +102,6 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
                 detail: $"{result.Errors}\n{result.Output}".Trim());
         }
     }
-
-    // The journal is the owner's to write, so root runs no other user's unit by its word. A Debian
-    // cluster goes through its unit also while that is inactive, or it would run outside systemd.
-    private string? FindUnit() => launch.Unit is { } known && Systemd.IsOfOwner(known)
-        ? known
-        : Systemd.Servers().FirstOrDefault(s => s.Data == server.Data).Unit
-            ?? Systemd.UnitOfDebian(server);
 
     private ProgramResult Run(string action, params string[] options)
     {

@@ -46,6 +46,12 @@ internal static class Systemd
     public static ProgramResult Order(string action, string unit) =>
         Programs.TryRun("systemctl", ["--no-ask-password", action, unit], asCaller: true);
 
+    /// <summary>A program, as the first word of a unit's command.</summary>
+    public static string Quote(string word) => $"\"{word.Replace(@"\", @"\\")
+        .Replace("\"", "\\\"").Replace("%", "%%")}\"";
+
+    public static string QuoteArgument(string word) => Quote(word).Replace("$", "$$");
+
     private static string Show(string unit, string property) =>
         Ask("show", $"--property={property}", "--value", "--", unit);
 

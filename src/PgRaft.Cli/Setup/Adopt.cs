@@ -67,6 +67,7 @@ internal static class Adopt
         journal.RequireOwnData();
         progress.Contact = progress.Contact is null ? null : contact ?? progress.Contact;
         new Runner(Operation.Of(journal, options, output)).Complete();
+        StopUnit.Of(server)?.Add(output);
         Files.Delete($"{server.Home}/{Enrollment.FileName}");
         var cluster = new ClusterAccess(server, output);
         int id = membership.Member.NodeId;

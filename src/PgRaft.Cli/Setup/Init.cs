@@ -42,6 +42,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         }
 
         new Runner(init).Complete();
+        StopUnit.Of(server)?.Add(output);
         output.Step(
             "Cluster", $"{membership.Cluster}; this server is node {membership.Member.NodeId}");
         return new Tokens(new ClusterAccess(server, output), output).Print(Tokens.UsualTime);

@@ -54,6 +54,7 @@ internal sealed class Join(Journal journal, SetupOptions options, Output output)
         journal.Progress.Contact = contact;
         var join = new Join(journal, options, output);
         new Runner(join).Complete();
+        StopUnit.Of(server)?.Add(output);
         Files.Delete($"{server.Home}/{Enrollment.FileName}");
         int id = journal.Membership.Member.NodeId;
         var result = new Admission(join.Cluster, options.StallLimit, output).AwaitFollowing(id);

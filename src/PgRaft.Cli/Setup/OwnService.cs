@@ -109,7 +109,7 @@ internal sealed class OwnService(string verb, params string[] users)
 
         [Service]
         User={user}
-        ExecStart={Quote(program)} {ArgumentsOf(directory)}
+        ExecStart={Systemd.Quote(program)} {ArgumentsOf(directory)}
         ExecReload=/bin/kill -HUP $MAINPID
         KillMode=mixed
         Restart=always
@@ -186,14 +186,11 @@ internal sealed class OwnService(string verb, params string[] users)
         output.Step("Service", $"{unit} is stopped and deleted");
     }
 
-    private static string Quote(string word) => $"\"{word.Replace(@"\", @"\\")
-        .Replace("\"", "\\\"").Replace("%", "%%")}\"";
-
     private string PidFile(LocalServer own) => $"{own.Home}/{verb}.pid";
 
     private string NameOf(LocalServer own, string? port) =>
         $"pgraft-{verb}{(own.Home == UsualDirectory ? "" : $"-{port}")}.service";
 
     private string ArgumentsOf(string directory) =>
-        $"{verb} -D {Quote(directory).Replace("$", "$$")}";
+        $"{verb} -D {Systemd.QuoteArgument(directory)}";
 }

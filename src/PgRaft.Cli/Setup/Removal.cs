@@ -89,6 +89,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
     private void Clean()
     {
         Control.Stop();
+        StopUnit.Of(Server)?.Remove(Output);
         if (Server.Major is not null)
         {
             Files.Edit(Server.AutoConf, WithoutPgraft);

@@ -1,0 +1,155 @@
+// The unit of systemd that runs "pgraft before-stop" whenever the server's unit is stopped.
+//
+// It is ordered after the server's unit, so systemd stops it first, and before the network. A
+// drop-in could not do that: its ExecStop would run after Debian's, which has stopped the server.
+// Threading: one thread. Failure: CommandException.
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli.Setup;
+
+internal sealed partial class StopUnit(LocalServer server, Installation installation, string unit)
+{
+    private const string Units = "/etc/systemd/system";
+
+    private const string Lack =
+        "a stop or a reboot of this server as the primary does not switch over first";
+
+    private string Name => $"pgraft-before-stop-{unit.Replace('@', '-')}";
+
+    private string Command => $"sudo pgraft before-stop --install -D {server.Data}";
+
+    /// <summary>Null = no unit runs the server, or it is a read replica, which is never promoted.
+    /// </summary>
+    public static StopUnit? Of(LocalServer server)
+    {
+        if (!Systemd.IsRunning || server.Major is not { } major)
+        {
+            return null;
+        }
+
+        var membership = Journal.Read(server)?.Membership;
+        var installation = Installation.Find(server, major);
+        var launch = server.Postmaster is null && membership is not null
+            ? membership.Launch
+            : Launch.Of(server);
+
+        // The name may come from the journal, which is the owner's to write, and root uses it.
+        return membership?.Member.ReplicaOf is null
+            && new ServerControl(server, installation, launch).FindUnit() is { } unit
+            && UnitName().IsMatch(unit)
+            ? new(server, installation, unit)
+            : null;
+    }
+
+    /// <summary>pgraft before-stop --install.</summary>
+    public static ExitCode Install(LocalServer server, Output output)
+    {
+        var unit = Of(server) ?? throw new CommandException(
+            ExitCode.Refused, "no unit of systemd runs this server, or it is a read replica",
+            "Have whatever stops the server run \"pgraft before-stop\" first.");
+        unit.Write();
+        output.Result(
+            new JsonObject { ["unit"] = unit.Name },
+            $"{unit.Name} now switches over before this server stops as the primary.");
+        return ExitCode.Done;
+    }
+
+    // "systemctl stop postgresql" waits only for what is ordered after that unit of Debian's.
+    // With the "-", a program that has been removed is no error. Stopping this unit alone would
+    // switch over for nothing.
+    public static string TextOf(string unit, string program, string directory, string user) => $"""
+        [Unit]
+        Description=Switchover before {unit} stops
+        After={unit} postgresql.service network.target network-online.target
+        PartOf={unit}
+        RefuseManualStop=yes
+
+        [Service]
+        Type=oneshot
+        RemainAfterExit=yes
+        User={user}
+        ExecStart=/bin/true
+        ExecStop=-{Systemd.Quote(program)} before-stop -D {Systemd.QuoteArgument(directory)}
+        TimeoutStopSec=2min
+        SyslogIdentifier=pgraft
+
+        [Install]
+        WantedBy={unit}
+
+        """;
+
+    /// <summary>At the end of a setup, which has succeeded also without it.</summary>
+    public void Add(Output output)
+    {
+        try
+        {
+            Write();
+            output.Step("Service", $"{Name} switches over before this server stops");
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            output.Step("Warning", $"{Lack}: {e.Message}. Run: {Command}");
+        }
+    }
+
+    /// <summary>After the server has stopped.</summary>
+    public void Remove(Output output)
+    {
+        if (!File.Exists($"{Units}/{Name}"))
+        {
+            return;
+        }
+
+        if (Owner.Assumed is null)
+        {
+            output.Step("Warning", $"as root, disable and delete {Units}/{Name}");
+            return;
+        }
+
+        Systemctl("disable", Name);
+        Owner.AsCaller(() =>
+        {
+            Files.Delete($"{Units}/{Name}");
+            return true;
+        });
+        Systemctl("daemon-reload");
+    }
+
+    /// <summary>For "pgraft check"; null = all is well.</summary>
+    public JsonObject? Finding() => Systemd.IsEnabled(Name) ? null : new JsonObject
+    {
+        ["node_id"] = Journal.Read(server)?.Membership.Member.NodeId,
+        ["severity"] = "notice",
+        ["name"] = unit,
+        ["finding"] = Lack,
+        ["advice"] = $"Run on each server's host: {Command}",
+    };
+
+    private static void Systemctl(params string[] arguments) =>
+        Programs.Checked("systemctl", Programs.TryRun("systemctl", arguments, asCaller: true));
+
+    [GeneratedRegex(@"\A[A-Za-z0-9][A-Za-z0-9:_.@\\-]*\.service\z")]
+    private static partial Regex UnitName();
+
+    private void Write()
+    {
+        var owner = Owner.Assumed ?? throw new CommandException(
+            ExitCode.Refused, "only root can add a unit of systemd", "Run pgraft with sudo.");
+
+        // The package of the server's own version stays as long as the server does.
+        string program = File.Exists(installation.PathOf("pgraft"))
+            && !installation.BinDirectory.Any(char.IsControl)
+            ? installation.PathOf("pgraft")
+            : Environment.ProcessPath!;
+        Owner.AsCaller(() =>
+        {
+            Files.Write(
+                $"{Units}/{Name}", RawText.Encode(TextOf(unit, program, server.Data, owner.Name)),
+                0b110_100_100);
+            return true;
+        });
+        Systemctl("enable", "--now", Name);
+    }
+}
