@@ -20,13 +20,13 @@ image_sources()
 make_image()
 {
     local unit new=$IMAGE.new
-    [ ! -d "$IMAGE" ] || return 0
+    [ ! -x "$IMAGE/usr/sbin/pgbouncer" ] || return 0
     say "hosts: making Debian $CODENAME with PostgreSQL $MAJOR, kept in $IMAGE"
-    rm -rf -- "$new"
+    rm -rf -- "$new" "$IMAGE"
     mkdir -p "$(dirname "$IMAGE")"
     mirror_options >"$WORK/apt.conf"
     image_sources | unshare --mount mmdebstrap --quiet --mode=root --variant=apt --aptopt="$WORK/apt.conf" \
-        --dpkgopt=force-unsafe-io --include="systemd-sysv,dbus,sudo,procps,iproute2,postgresql-$MAJOR" \
+        --dpkgopt=force-unsafe-io --include="systemd-sysv,dbus,sudo,procps,iproute2,pgbouncer,postgresql-$MAJOR" \
         "$CODENAME" "$new" - >&2
 
     # Each host makes its own database.  Nothing may call out, or set what hosts share with the machine.
@@ -34,7 +34,7 @@ make_image()
     : >"$new/etc/machine-id"
     : >"$new/etc/resolv.conf"
     for unit in apt-daily{,-upgrade}.timer fstrim.timer e2scrub_all.timer e2scrub_reap.service \
-        systemd-{timesyncd,sysctl,binfmt}.service; do
+        systemd-{timesyncd,sysctl,binfmt}.service pgbouncer.{service,socket}; do
         ln -sf /dev/null "$new/etc/systemd/system/$unit"
     done
     mv -- "$new" "$IMAGE"

@@ -12,6 +12,12 @@ readonly STEPS=(
     a_crashed_primary_is_replaced_and_comes_back_by_itself
     all_hosts_come_back_after_a_reboot
     a_template_of_postgresql_conf_does_not_stop_writes
+    a_pooler_is_set_up_on_the_host_of_an_application
+    a_server_from_before_the_unit_for_stops_is_told_how_to_add_it
+    each_server_is_stopped_in_turn_under_load
+    each_host_is_rebooted_in_turn_under_load
+    postgresql_is_reinstalled_on_each_host_in_turn_under_load
+    all_servers_are_stopped_at_once
     a_standby_is_copied_again_inside_its_unit
     a_host_without_a_cluster_joins_and_is_cleaned_up
     a_server_that_systemd_does_not_know_gets_a_warning
@@ -112,6 +118,57 @@ create_shop()
     sql 1 "CREATE ROLE shop LOGIN PASSWORD 'secret'"
     sql 1 "CREATE DATABASE shop OWNER shop"
     sql 1 "SET ROLE shop; CREATE TABLE orders (id serial)" -d shop
+}
+
+# One session through the pooler of host 5, which ends at its first error and has no timeouts.
+start_load()
+{
+    local uri
+    uri=$(on 1 'pgraft uri shop' | tail -n 1)
+    on 5 'rm -f /run/enough; cat >/run/load <<<"$1"' "
+        while [ ! -e /run/enough ]; do echo 'INSERT INTO orders DEFAULT VALUES RETURNING id;'; sleep 0.1; done |
+            PGUSER=shop PGPASSWORD=secret psql -qAtX -v ON_ERROR_STOP=1 '$uri' >/run/orders 2>/run/errors"
+    run 5 'systemd-run --collect --unit=load bash /run/load'
+    await 60 on 5 '[ -s /run/orders ]'
+}
+
+finish_load()
+{
+    run 5 'cat /run/errors; systemctl is-active load'
+    on 5 'touch /run/enough'
+    await 60 on 5 '! systemctl is-active load'
+    run 5 'cat /run/errors; [ ! -s /run/errors ]'
+    on 5 'cat /run/orders' >>"$WORK/acknowledged"
+    require_all_orders
+}
+
+switchovers_of()
+{
+    on "$1" 'journalctl -t pgraft -o cat | grep -c "is the primary now"' || :
+}
+
+# command: gets each host in turn, stops its server, and brings it back.  The application must not
+# notice, and the journal of a host that was the primary must show its switchover.
+on_each_host_under_load()
+{
+    local host expected
+    start_load
+    for host in 1 2 3; do
+        expected=$(switchovers_of "$host")
+        [ "$(primary_host)" != "$host" ] || expected=$((expected + 1))
+        "$1" "$host"
+        await_healthy "$host"
+        run "$host" 'journalctl -t pgraft -n 6'
+        [ "$(switchovers_of "$host")" = "$expected" ] || fail "Host $host should have $expected switchovers."
+        require_no_failed_unit "$host"
+    done
+    finish_load
+    require_units 1 2 3
+}
+
+require_no_failed_unit()
+{
+    run "$1" "! systemctl list-units --failed --no-legend 'pgraft*' 'postgresql*' | grep ."
 }
 
 has_been_analyzed()
@@ -226,6 +283,90 @@ step_a_template_of_postgresql_conf_does_not_stop_writes()
     require_all_orders
 }
 
+step_a_pooler_is_set_up_on_the_host_of_an_application()
+{
+    host_new 5
+    install_package 5
+    run 5 "pg_dropcluster --stop $MAJOR main"
+    run 5 "pgraft join 10.0.1.11 --token $(join_of docs/replicas.md --replica | grep -oP -- '--token \K\S+') \
+        --pooler --pool-mode transaction"
+    await 60 on 1 'pgraft uri shop --for node-postgres | grep 10.0.1.15:6432'
+}
+
+step_a_server_from_before_the_unit_for_stops_is_told_how_to_add_it()
+{
+    local unit=pgraft-before-stop-postgresql-$MAJOR-main.service
+    run 1 "systemctl disable $unit && rm /etc/systemd/system/$unit && systemctl daemon-reload"
+    run 1 'systemctl restart postgresql'
+    await_healthy
+    run 1 'pgraft check || [ $? = 6 ]'
+    printed 'does not switch over first'
+    run_without_warning 1 "$(grep -o 'sudo pgraft before-stop.*' <<<"$output")"
+    run 1 "! pgraft check | grep 'switch over' && ! systemctl stop $unit"
+}
+
+stop_and_start()
+{
+    case $1 in
+        1) run 1 'systemctl stop postgresql' && await 60 on 1 '! pgrep -x postgres' && run 1 'systemctl start postgresql' ;;
+        2) run 2 "pg_ctlcluster $MAJOR main stop && pg_ctlcluster $MAJOR main start" ;;
+        3) run 3 "systemctl restart postgresql@$MAJOR-main" ;;
+    esac
+}
+
+step_each_server_is_stopped_in_turn_under_load()
+{
+    on_each_host_under_load stop_and_start
+}
+
+reboot_host()
+{
+    host_halt "$1"
+    host_boot "$1"
+}
+
+step_each_host_is_rebooted_in_turn_under_load()
+{
+    on_each_host_under_load reboot_host
+}
+
+# The hosts reach no mirror, so the package is put together from what it has installed, with its scripts.
+reinstall_postgresql()
+{
+    local name=postgresql-$MAJOR
+    on "$1" "mkdir -p again/DEBIAN && dpkg -L $name | tar -c --no-recursion -T - 2>/dev/null | tar -x -C again
+        dpkg -s $name | grep -vE '^(Status|Config-Version):' >again/DEBIAN/control
+        for file in /var/lib/dpkg/info/$name.{pre,post}{inst,rm}; do
+            [ ! -e \$file ] || cp \$file again/DEBIAN/\${file##*.}
+        done
+        dpkg-deb -Znone -b again again.deb"
+    run "$1" 'dpkg -i again.deb'
+}
+
+step_postgresql_is_reinstalled_on_each_host_in_turn_under_load()
+{
+    on_each_host_under_load reinstall_postgresql
+}
+
+step_all_servers_are_stopped_at_once()
+{
+    local host stop stops=()
+    for host in 1 2 3; do
+        on "$host" "timeout 60 systemctl stop postgresql@$MAJOR-main" &
+        stops+=($!)
+    done
+    for stop in "${stops[@]}"; do
+        wait "$stop" || fail "A stop has failed, or has taken a minute."
+    done
+    for host in 1 2 3; do
+        run "$host" 'journalctl -t pgraft -n 3'
+        require_no_failed_unit "$host"
+        run "$host" 'systemctl start postgresql'
+    done
+    await_healthy
+    require_all_orders
+}
+
 step_a_standby_is_copied_again_inside_its_unit()
 {
     local host=$(($(primary_host) % 3 + 1))
@@ -271,4 +412,6 @@ step_removing_the_package_of_a_member_says_what_follows()
 {
     run 3 "dpkg --remove postgresql-$MAJOR-pgraft"
     printed "$MAJOR/main will not start"
+    run 3 "timeout 60 systemctl stop postgresql@$MAJOR-main"
+    require_no_failed_unit 3
 }

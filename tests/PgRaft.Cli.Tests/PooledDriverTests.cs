@@ -1,0 +1,110 @@
+// Applications behind a pooler in transaction mode, with no retries, while the primary changes.
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "long")]
+public sealed class PooledDriverTests : ClientTest
+{
+    private const int Switchovers = 20;
+
+    // A transaction takes a few milliseconds, so that most pauses meet one that is running.
+    private const string Schema = $"""
+        CREATE TABLE written (driver text);
+        CREATE TABLE enough ();
+        CREATE FUNCTION write(driver text) RETURNS boolean LANGUAGE sql AS $$
+            INSERT INTO written VALUES (driver);
+            SELECT NOT EXISTS (SELECT FROM enough) $$;
+        GRANT ALL ON written, enough TO {Client.User}
+        """;
+
+    [Theory]
+    [InlineData("write")]
+    [InlineData("write-prepared")]
+    public async Task No_driver_gets_an_error_in_twenty_switchovers_and_a_restart(string order)
+    {
+        await StartAsync(["libpq", "jdbc", "npgsql", "asyncpg", "node-postgres"]);
+        await Sites[0].SqlAsync(Schema);
+        await StartPoolerAsync(isNew: order == "write-prepared");
+        var writing = AskAllAsync(order, await StringsAsync());
+
+        for (int turn = 1; turn <= Switchovers && !writing.IsCompleted; turn++)
+        {
+            await AwaitCommitsAsync(writing);
+            await SwitchOverAsync((turn % Sites.Length) + 1);
+        }
+
+        await Sites[0].ExpectAsync(0, "", "restart", "--yes");
+        await Sites[0].AwaitHealthyAsync();
+        await AwaitCommitsAsync(writing);
+        var primary = await PrimaryAsync();
+        await primary.ExpectAsync(0, "is the primary now", "before-stop");
+        await primary.PgCtlAsync("stop");
+        await AwaitCommitsAsync(writing);
+        await (await PrimaryAsync()).SqlAsync("INSERT INTO enough DEFAULT VALUES");
+
+        string[] counts = await writing;
+        TestContext.Current.TestOutputHelper!.WriteLine(string.Join('\n', counts));
+        Assert.Equal(
+            counts.Order(StringComparer.Ordinal),
+            (await (await PrimaryAsync()).SqlAsync(
+                "SELECT driver || ': ' || count(*) FROM written GROUP BY driver ORDER BY 1"))
+                .Split('\n'));
+    }
+
+    [Fact]
+    public async Task Each_driver_reaches_the_primary_and_a_standby_and_a_copy_may_wait()
+    {
+        await StartAsync([.. Cluster.Drivers.All.Select(driver => driver.Name)]);
+        await StartPoolerAsync(isNew: true);
+        await StartPoolerAsync(isNew: true);
+        await Sites[0].ExpectAsync(0, $":{Sites[2].Port}/postgres?target", "uri", "--direct");
+        string[] strings = await StringsAsync();
+        await SwitchOverAsync(2);
+
+        Assert.All(await AskAllAsync("node", strings), answer => Assert.EndsWith(": 2", answer));
+        Assert.All(
+            await AskAllAsync("node", await StringsAsync("--standby")),
+            answer => Assert.Matches(": [13]$", answer));
+        await AssertCopiesWaitAsync(Sites[1], strings, seconds: 61);
+    }
+
+    // Debian 12 has PgBouncer 1.18, and 13 has 1.24. The pooler's user may not see this tree.
+    private async Task StartPoolerAsync(bool isNew)
+    {
+        string copy = await TestRun.NewDirectoryAsync("pgbouncer");
+        await (isNew
+            ? Command.RunAsync(
+                "env", "-C", $"{Client.Debian13}/..", "cp", "-a", "--parents", "bin/pgbouncer",
+                "usr/sbin/pgbouncer", "usr/lib/x86_64-linux-gnu", copy)
+            : Command.RunAsync($"{TestRun.Top}/build/pgbouncer.sh", $"{copy}/bin"));
+        var pooler = await NewSiteAsync();
+        var joined = await Command.TryRunAsServerUserAsync(
+            "env",
+            [
+                $"PATH={copy}/bin:/usr/bin:/bin", Site.Program,
+                .. ((string)Invitation["command"]!).Split(' ')[1..], "--pooler", "--pool-mode",
+                "transaction", "--address", pooler.Address, "--port", $"{pooler.Port}",
+                "-D", pooler.Data,
+            ]);
+        Assert.True(joined.Status == 0, joined.Output);
+        await Sites[0].AwaitAsync(0, $":{pooler.Port}", "uri");
+    }
+
+    private async Task<Site> PrimaryAsync()
+    {
+        string[] answers = await Task.WhenAll(
+            Sites.Select(site => site.TrySqlAsync("SELECT pg_is_in_recovery()")));
+        return Sites[Array.IndexOf(answers, "f")];
+    }
+
+    // Each client commits again, unless one has ended, which the caller then finds.
+    private async Task AwaitCommitsAsync(Task writing)
+    {
+        var primary = await PrimaryAsync();
+        string mark = await primary.SqlAsync("SELECT pg_current_xact_id()");
+        await Poll.UntilAsync(
+            "each client commits",
+            async () => writing.IsCompleted || $"{Clients.Length}" == await primary.SqlAsync(
+                $"SELECT count(DISTINCT driver) FROM written WHERE xmin::text::bigint > {mark}"),
+            TimeSpan.FromSeconds(60));
+    }
+}
