@@ -37,7 +37,8 @@ public sealed class PoolerChangeTests : PoolerTest
         await APoolerThatIsGoneCanBeRemovedAsync();
     }
 
-    private static Task SignalAsync(string signal, params IEnumerable<int> pids) =>
+    private static Task<CommandResult> SignalAsync(
+        string signal, params IEnumerable<int> pids) =>
         Command.TryRunAsync("kill", [signal, .. pids.Select(pid => $"{pid}")]);
 
     private async Task PlannedChangesGiveNoErrorAsync()

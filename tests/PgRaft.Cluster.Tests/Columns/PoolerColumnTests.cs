@@ -1,0 +1,62 @@
+// What is shown of poolers, and what they are told. A session stands in for "pgraft pooler", which
+// the program's tests run.
+using Npgsql;
+using PgRaft.Cluster.Tests.Harness;
+
+namespace PgRaft.Cluster.Tests.Columns;
+
+[Trait("Category", "slow")]
+public sealed class PoolerColumnTests : ServerTest
+{
+    private const string Name = "pooler_0000abcd";
+
+    private const string Shown = """
+        SELECT name, address, pool_mode, state, (extract(epoch FROM paused_until) * 1000)::bigint
+        FROM pgraft.poolers
+        """;
+
+    [Fact]
+    [ValuesOf("pgraft.poolers", "name", "address", "pool_mode", "state", "paused_until")]
+    [ValuesOf("pgraft.add_pooler")]
+    [ValuesOf("pgraft.pooler_poll")]
+    [ValuesOf("pgraft.remove_pooler")]
+    public async Task A_pooler_is_shown_with_what_it_has_told_last()
+    {
+        var cluster = await ManagedCluster.StartAsync(1);
+        Keep(cluster.Servers);
+        var server = cluster.Servers[1];
+        await server.ExecuteAsync(
+            "CREATE ROLE pgraft_token_a LOGIN PASSWORD 'x' VALID UNTIL 'infinity' "
+                + "IN ROLE pgraft_join");
+        string verifier = await server.ScalarAsync<string>(
+            "SELECT rolpassword FROM pg_authid WHERE rolname = 'pgraft_token_a'");
+        await using var token = await OpenAsAsync(server, "pgraft_token_a");
+
+        Assert.Equal("true", await token.ScalarAsync<string>(
+            "SELECT pgraft.add_pooler($1, $2, 'app1:6432', 'session') ->> 'is_added'",
+            Name, verifier));
+
+        Assert.Equal([$"{Name}|app1:6432|session|not connected|"], await server.RowsAsync(Shown));
+        await using var pooler = await OpenAsAsync(server, $"pgraft_{Name}");
+        await using var admin = await server.OpenAsync();
+        await admin.ExecuteAsync("CALL pgraft.pause_poolers('1 min')");
+        string until = await pooler.ScalarAsync<string>(
+            "SELECT pgraft.pooler_poll('serving', NULL) ->> 'change'");
+        await pooler.ExecuteAsync($"SELECT pgraft.pooler_poll('paused until {until}', NULL)");
+        await Poll.UntilAsync(
+            "it is silent", () => server.RowsAsync(Shown),
+            rows => rows.SequenceEqual([$"{Name}|app1:6432|session|silent|{until}"]));
+        Assert.True(await pooler.ScalarAsync<bool>("SELECT pgraft.remove_pooler($1)", Name));
+        Assert.Empty(await server.RowsAsync(Shown));
+        var error = await Assert.ThrowsAsync<PostgresException>(
+            () => pooler.ExecuteAsync("SELECT pgraft.pooler_poll('serving', '')"));
+        Assert.Equal("42501", error.SqlState);
+    }
+
+    private static Task<NpgsqlConnection> OpenAsAsync(TestServer server, string role)
+    {
+        var settings = server.ConnectionSettings;
+        (settings.Username, settings.Password, settings.SslMode) = (role, "x", SslMode.Require);
+        return TestServer.OpenAsync(settings.ConnectionString);
+    }
+}
