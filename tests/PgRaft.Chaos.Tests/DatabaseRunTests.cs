@@ -42,6 +42,19 @@ public sealed class DatabaseRunTests
         Assert.Matches("current reads: [1-9]", report);
     }
 
+    [Fact]
+    [Trait("Category", "release")]
+    public async Task Poolers_that_are_killed_and_frozen_lose_nothing_and_give_no_stale_read()
+    {
+        var (status, report) = await RunAsync(
+            "--seconds", "40", "--seed", "1", "--database", "sync", "--poolers", "2", "--faults",
+            "pooler-switchover,pooler-killed,pooler-pgbouncer-killed,pooler-frozen,"
+                + "pooler-misses-failover,pooler-abandoned");
+
+        Assert.True(status == 0, report);
+        Assert.Matches("reads through 2 poolers: [1-9]", report);
+    }
+
     // With this seed the one fault hits the primary.
     [Fact]
     public async Task The_controls_show_a_stale_read_and_a_hole_in_the_archive()

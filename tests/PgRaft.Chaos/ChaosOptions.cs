@@ -13,7 +13,7 @@ internal sealed record ChaosOptions
     public const string Usage =
         "PgRaft.Chaos [--seconds N] [--seed N] [--nodes N] [--faults KIND,...] "
         + "[--database async|sync|strict] [--pauses N] [--host-losses N] [--busy SECONDS] "
-        + "[--secure] [--keep-history] [--consumers] [--replicas N] "
+        + "[--secure] [--keep-history] [--consumers] [--replicas N] [--poolers N] "
         + "[--witness] [--stale-reads] [--blind-swaps] [--archive-hole] [--no-fsync] "
         + "[--output DIRECTORY]";
 
@@ -42,6 +42,10 @@ internal sealed record ChaosOptions
 
     /// <summary>So many read replicas follow the database, and have faults too.</summary>
     public int Replicas { get; init; }
+
+    /// <summary>The database's clients go through so many poolers, which have faults too.
+    /// </summary>
+    public int Poolers { get; init; }
 
     /// <summary>Another one: swaps do not compare and are recorded as if they had.</summary>
     public bool BlindSwaps { get; init; }
@@ -100,7 +104,8 @@ internal sealed record ChaosOptions
             string witness = HasWitness ? " --witness" : "";
             string consumers = HasConsumers ? " --consumers" : "";
             string replicas = Replicas > 0 ? $" --replicas {Replicas}" : "";
-            string all = ($"{faults}{database}{witness}{consumers}{replicas}"
+            string poolers = Poolers > 0 ? $" --poolers {Poolers}" : "";
+            string all = ($"{faults}{database}{witness}{consumers}{replicas}{poolers}"
                 + $"{secure}{stale}{blind}{hole}{fsync}").Trim();
             return all.Length == 0 ? "" : $" OPTIONS='{all}'";
         }
@@ -132,6 +137,8 @@ internal sealed record ChaosOptions
                 throw new ArgumentException("--consumers needs --database sync or strict"),
             { Replicas: > 0, Database: null } =>
                 throw new ArgumentException("--replicas needs --database"),
+            { Poolers: > 0, Database: null } =>
+                throw new ArgumentException("--poolers needs --database"),
             { NoFsync: true, Database: null } =>
                 throw new ArgumentException("--no-fsync needs --database"),
             _ => options,
@@ -162,6 +169,7 @@ internal sealed record ChaosOptions
             "--seed" => this with { Seed = Number(name, value, 0, int.MaxValue) },
             "--nodes" => this with { Nodes = Number(name, value, 3, 9) },
             "--replicas" => this with { Replicas = Number(name, value, 1, 3) },
+            "--poolers" => this with { Poolers = Number(name, value, 1, 3) },
             "--faults" => this with { Faults = value.Split(',') },
             "--database" => this with { Database = Mode(value) },
             "--pauses" => this with { Pauses = Number(name, value, 1, 1000) },

@@ -19,6 +19,7 @@ internal sealed class InsertLoad : IAsyncDisposable
     private const int FullSpeedMs = 500;
 
     private readonly ManagedCluster _cluster;
+    private readonly IReadOnlyList<TestPooler> _poolers;
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentQueue<Insert> _acknowledged = new();
     private readonly ConcurrentQueue<string> _errors = new();
@@ -28,7 +29,8 @@ internal sealed class InsertLoad : IAsyncDisposable
     private long _fullSpeedUntilMs;
     private Task _running = Task.CompletedTask;
 
-    private InsertLoad(ManagedCluster cluster) => _cluster = cluster;
+    private InsertLoad(ManagedCluster cluster, IReadOnlyList<TestPooler> poolers) =>
+        (_cluster, _poolers) = (cluster, poolers);
 
     /// <summary>Whether clients go at full speed only during <see cref="GoesOnAsync"/> and just
     /// after it, when tests inject their faults. At full speed they take all processors.</summary>
@@ -50,9 +52,11 @@ internal sealed class InsertLoad : IAsyncDisposable
     /// </summary>
     public IEnumerable<(Insert Reader, Insert Missed)> StaleReads => _staleReads;
 
-    public static async Task<InsertLoad> StartAsync(ManagedCluster cluster, int clients = 4)
+    /// <summary>With poolers, the clients connect to those in place of the servers.</summary>
+    public static async Task<InsertLoad> StartAsync(
+        ManagedCluster cluster, int clients = 4, IReadOnlyList<TestPooler>? poolers = null)
     {
-        var load = new InsertLoad(cluster);
+        var load = new InsertLoad(cluster, poolers ?? []);
         var primary = await cluster.PrimaryAsync();
         await primary.ExecuteAsync(
             "CREATE TABLE load (client int, number int); "
@@ -185,14 +189,15 @@ internal sealed class InsertLoad : IAsyncDisposable
             int before = number;
             try
             {
-                var server = servers[turn % servers.Count];
-                var settings = server.ConnectionSettings;
+                var settings = _poolers.Count > 0
+                    ? _poolers[turn % _poolers.Count].SettingsFor()
+                    : servers[turn % servers.Count].ConnectionSettings;
                 settings.CommandTimeout = CommandSeconds;
                 settings.Timeout = 2;
                 await using var connection = await TestServer.OpenAsync(settings.ConnectionString);
                 while (!_stopping.IsCancellationRequested)
                 {
-                    await CommitAsync(connection, server.NodeId, client, ++number);
+                    await CommitAsync(connection, client, ++number);
                     if (Environment.TickCount64 > Volatile.Read(ref _fullSpeedUntilMs))
                     {
                         await RestAsync();
@@ -217,7 +222,7 @@ internal sealed class InsertLoad : IAsyncDisposable
     private static Task RestAsync() => RestsBetweenFaults ? Task.Delay(RestMs) : Task.CompletedTask;
 
     // The accounts are locked in order: a session that the client has given up may still run.
-    private async Task CommitAsync(NpgsqlConnection connection, int nodeId, int client, int number)
+    private async Task CommitAsync(NpgsqlConnection connection, int client, int number)
     {
         var latest = _latest;
         long sent = Stopwatch.GetTimestamp();
@@ -230,11 +235,13 @@ internal sealed class InsertLoad : IAsyncDisposable
             INSERT INTO load VALUES ($1, $2) RETURNING ARRAY[
                 split_part(current_setting('pgraft.role'), ':', 1)::bigint,
                 (pg_current_wal_insert_lsn() - '0/0')::bigint,
-                (SELECT last_number FROM accounts WHERE id = $3)]
+                (SELECT last_number FROM accounts WHERE id = $3),
+                current_setting('pgraft.node_id')::bigint]
             """,
             client, number, latest?.Client ?? client);
         var insert = new Insert(
-            client, number, nodeId, (int)answer[0], answer[1], sent, Stopwatch.GetTimestamp());
+            client, number, (int)answer[3], (int)answer[0], answer[1], sent,
+            Stopwatch.GetTimestamp());
         _acknowledged.Enqueue(insert);
         _latest = insert;
         if (latest is not null && answer[2] < latest.Number)
@@ -250,7 +257,8 @@ internal sealed class InsertLoad : IAsyncDisposable
             _states[e.SqlState] = true;
         }
 
-        if (!IsForAnotherServer(e))
+        // PgBouncer has one SQLSTATE for all its own errors, such as a server that has gone.
+        if (!IsForAnotherServer(e) && !(_poolers.Count > 0 && e.SqlState == "08P01"))
         {
             _errors.Enqueue($"{e.SqlState} {e.MessageText}");
         }

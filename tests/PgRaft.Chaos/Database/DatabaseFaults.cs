@@ -72,6 +72,16 @@ internal sealed partial class DatabaseFaults(
         ("power-in-switchover", (f, s) => f.LosePowerInSwitchoverAsync(s)),
         ("power-in-config-set", (f, s) => f.LosePowerInConfigSetAsync(s)),
         ("power-in-restart", (f, s) => f.LosePowerInRestartAsync(s)),
+        ("pooler-switchover", (_, s) => PlanSwitchoverAsync(s)),
+        ("pooler-killed", (f, s) => f.DuringSwitchoverAsync(s, f.KillPoolerAsync)),
+        ("pooler-pgbouncer-killed", (f, s) => f.DuringSwitchoverAsync(s, f.KillPgBouncerAsync)),
+        ("pooler-frozen", (f, s) => f.DuringSwitchoverAsync(s, p => f.FreezePoolerAsync(p))),
+        ("pooler-misses-failover", (f, s) => f.FreezePoolerAsync(f.AnyPooler(), async () =>
+        {
+            await f.KillAsync(s);
+            await f.PauseAsync();
+        })),
+        ("pooler-abandoned", (f, _) => f.AbandonChangeAsync()),
     ];
 
     // Of a failover, by what a standby that lives sees of it.
@@ -135,6 +145,7 @@ internal sealed partial class DatabaseFaults(
         // The program refuses these where writes would stop.
         "power-in-reinit" or "power-in-restart"
             when options is { HasWitness: true, Database: "strict" } => false,
+        _ when kind.StartsWith("pooler-", StringComparison.Ordinal) => Poolers.Count > 0,
         _ when IsOfPower(kind) => hosts.Powered.Count > 0,
         _ => hosts.Network is not null || !FaultCatalog.NetworkKinds.Contains(kind),
     };

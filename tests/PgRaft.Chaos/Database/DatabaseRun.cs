@@ -13,7 +13,7 @@ namespace PgRaft.Chaos.Database;
 
 internal sealed class DatabaseRun(
     ChaosOptions options, ManagedCluster cluster, DatabaseFaults faults, WalArchive archive,
-    Action<string> show)
+    ChaosPoolers poolers, Action<string> show)
 {
     private const int FaultsInStretch = 6;
     private const int MostShown = 10;
@@ -55,6 +55,7 @@ internal sealed class DatabaseRun(
                 hosts.PlaceOf(id));
         }
 
+        await using var poolers = await ChaosPoolers.JoinAsync(cluster, options.Poolers);
         await cluster.PauseFailoverAsync("NULL");
         await Poll.UntilAsync("the mode is set", () => cluster.Servers[1].ScalarAsync<bool>(
             $"SELECT pgraft_configure_failover('{options.Database}')"));
@@ -65,8 +66,9 @@ internal sealed class DatabaseRun(
         {
             Witness = witness,
             Replicas = replicas.Servers,
+            Poolers = poolers.All,
         };
-        var run = new DatabaseRun(options, cluster, faults, archive, show);
+        var run = new DatabaseRun(options, cluster, faults, archive, poolers, show);
         await run.RunAsync();
         run.JudgeControls(hosts.Powered);
         return run.Report();
@@ -102,7 +104,7 @@ internal sealed class DatabaseRun(
     private async Task RunAsync()
     {
         var end = DateTime.UtcNow.AddSeconds(options.Seconds);
-        await using var load = await InsertLoad.StartAsync(cluster, clients: 6);
+        await using var load = await InsertLoad.StartAsync(cluster, clients: 6, poolers.All);
         var first = await cluster.SettledAsync(HealLimit);
         await InsertLoad.HaveRowsOfAsync(AllServers, first);
         _maxLagBytes = await first.ScalarAsync<long>("SELECT max_lag_bytes FROM pgraft.failover");
@@ -131,6 +133,11 @@ internal sealed class DatabaseRun(
                     replica.LogFile, Path.Combine(evidence, $"replica{replica.NodeId}.log"), true);
             }
 
+            foreach (var pooler in poolers.All)
+            {
+                File.Copy(pooler.LogFile, Path.Combine(evidence, $"pooler{pooler.Port}.log"), true);
+            }
+
             restore.SaveEvidence(evidence);
             if (consumers is not null)
             {
@@ -152,6 +159,7 @@ internal sealed class DatabaseRun(
         await using var readers = new AccountReaders(AllServers, accounts);
         await using var fresh = new FreshReaders(AllServers, options.StaleReads);
         await using var current = new CurrentReaders(AllServers, options.StaleReads);
+        poolers.BeginReading();
         int stretch = 1;
         do
         {
@@ -164,6 +172,7 @@ internal sealed class DatabaseRun(
             _violations.AddRange(readers.Violations.Take(MostShown));
             _violations.AddRange(fresh.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
             _violations.AddRange(current.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
+            _violations.AddRange(poolers.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
             (_freshReads, _currentReads) = (fresh.Reads.Judged, current.Reads.Judged);
         }
         while (DateTime.UtcNow < end && _violations.Count == 0);
@@ -214,6 +223,7 @@ internal sealed class DatabaseRun(
             var (primary, lost) = await Poll.UntilAsync(
                 "all servers have the rows of one primary", () => CompareAsync(load), _ => true,
                 HealLimit);
+            await poolers.AllServeAsync();
             JudgeLoss(load, primary, lost);
             _violations.AddRange(load.StaleReads
                 .Where(r => !IsAsync || r.Reader.Turn == r.Missed.Turn).Take(MostShown)
@@ -311,6 +321,11 @@ internal sealed class DatabaseRun(
         show($"sums of the accounts read: {_reads}");
         show($"reads where a server called itself read-write: {_freshReads}");
         show($"current reads: {_currentReads}");
+        if (options.Poolers > 0)
+        {
+            show($"reads through {options.Poolers} poolers: {poolers.Reads.Judged}");
+        }
+
         show($"files in the archive: {archive.Names.Length}, {archive.Bytes >> 20} MB; refused as "
             + $"different: {archive.Refusals.Length}");
         Array.ForEach(archive.Refusals, show);
