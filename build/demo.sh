@@ -2,6 +2,7 @@
 # Shows pgraft at work on three real PostgreSQL servers on this machine: a primary with two standbys,
 # and a client that inserts rows all the time.  The primary is killed; another server takes over by
 # itself; every row that was acknowledged is there; and the old primary comes back as a standby.
+# Before that, where PgBouncer can be had, clients of a pooler get no error from switchovers.
 #
 # Every step is checked; the first that is not as it should be ends the demo with
 # a non-zero status and the end of each server's log.  The servers live in a
@@ -21,6 +22,7 @@ KEEP=${KEEP:-0}
 bindir=
 dir=
 client=
+pooled_clients=
 succeeded=
 pg_port=()
 raft_port=()
@@ -113,6 +115,7 @@ CONF
 stop_servers()
 {
     local node
+    [ ! -f "$dir/pooler/pooler.pid" ] || kill -9 "$(cat "$dir/pooler/pooler.pid")" 2>/dev/null || :
     for node in 1 2 3; do
         if [ -f "$dir/node$node/postmaster.pid" ]; then
             pg_ctl_node "$node" stop -m immediate || :
@@ -135,6 +138,7 @@ finish()
     local status=$?
     trap - EXIT INT TERM
     stop_client
+    stop_pooled_clients
     if [ -n "$dir" ]; then
         [ -n "$succeeded" ] || show_logs
         if [ -n "$succeeded" ] && [ "$KEEP" = 1 ]; then
@@ -186,6 +190,50 @@ show_cluster()
     wait_until "$REJOIN_DEADLINE_MS" "$1" healthy 'SELECT state FROM pgraft.database'
     step "pgraft status"
     pgraft "$1" status | indented || :
+}
+
+stop_pooled_clients()
+{
+    [ -n "$pooled_clients" ] || return 0
+    kill "$pooled_clients" 2>/dev/null || :
+    wait "$pooled_clients" 2>/dev/null || :
+    pooled_clients=
+}
+
+# node.  pgbench repeats nothing, and prints each error.
+wait_for_visits()
+{
+    wait_until "$START_DEADLINE_MS" "$1" t "SELECT count(*) >= $(sql "$1" 'SELECT count(*) + 50 FROM visits') FROM visits"
+    [ ! -s "$dir/pooled.err" ] || fail "a client of the pooler got an error: $(head -n 3 "$dir/pooled.err")"
+}
+
+switch_over_through_pooler()
+{
+    local node port
+    if ! "$PGRAFT_ROOT/build/pgbouncer.sh" "$dir/bin" 2>/dev/null; then
+        step "PgBouncer cannot be installed here, so the switchover through a pooler is left out"
+        return
+    fi
+    port=$(free_port)
+    sql 1 "CREATE ROLE app LOGIN PASSWORD 'demo'; CREATE TABLE visits (at timestamptz); GRANT INSERT ON visits TO app"
+    step "pgraft join --pooler"
+    PATH=$dir/bin:$PATH "$bindir/pgraft" join "127.0.0.1:${pg_port[1]}" --token-file "$dir/token" --pooler \
+        --pool-mode transaction --port "$port" -D "$dir/pooler" 2>&1 | indented || fail "the pooler has not joined"
+    step "Four clients write through the pooler, without retries"
+    printf 'INSERT INTO visits VALUES (clock_timestamp());\n' >"$dir/visit.sql"
+    PGPASSWORD=demo "$bindir/pgbench" -n -h 127.0.0.1 -p "$port" -U app -c 4 -R 200 -T 3600 -f "$dir/visit.sql" \
+        postgres >/dev/null 2>"$dir/pooled.err" &
+    pooled_clients=$!
+    wait_for_visits 1
+    for node in 2 1; do
+        step "pgraft switchover --to $node"
+        pgraft "$node" switchover --to "$node" 2>&1 | indented || fail "node $node has not taken over"
+        wait_until "$REJOIN_DEADLINE_MS" "$node" healthy 'SELECT state FROM pgraft.database'
+        wait_for_visits "$node"
+    done
+    stop_pooled_clients
+    step "$(sql 1 "SELECT format('No error in %s transactions; the longest pause was %s s', count(*),
+        round(extract(epoch FROM max(pause)), 2)) FROM (SELECT at - lag(at) OVER (ORDER BY at) AS pause FROM visits) v")"
 }
 
 # Numbers in a row, without an end: psql takes the next one when it has the answer to the last.
@@ -311,6 +359,7 @@ ENV
     printf '\nTo look at it:\n'
     tell "$bindir/pgraft status -D $dir/node1"
     printf '\nTo stop it and remove it:\n'
+    [ ! -d "$dir/pooler" ] || tell "$bindir/pgraft remove --here --yes -D $dir/pooler"
     for node in 1 2 3; do
         tell "$run$bindir/pg_ctl stop -m immediate -D $dir/node$node"
     done
@@ -329,6 +378,7 @@ main()
     trap 'exit 130' INT TERM
     began=$(now_ms)
     prepare
+    switch_over_through_pooler
     begin_orders
     kill_primary
     bring_back
