@@ -53,6 +53,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         [
             .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
             .. StopUnit.Of(cluster.Server)?.Finding() is { } ofUnit ? (JsonNode[])[ofUnit] : [],
+            .. new HostNeeds(cluster.Server).Find(),
             .. servers.SelectMany(m => FindingsOf(m!, session, logins)),
             .. logins.Findings(
                 (int?)servers.FirstOrDefault(m => (string?)m!["role"] == "primary")?["node_id"]),

@@ -58,6 +58,7 @@ internal sealed class Join(Journal journal, SetupOptions options, Output output)
         Files.Delete($"{server.Home}/{Enrollment.FileName}");
         int id = journal.Membership.Member.NodeId;
         var result = new Admission(join.Cluster, options.StallLimit, output).AwaitFollowing(id);
+        new HostNeeds(server).Warn(output);
         result["old_data"] = join.Data.DisposeOfOld();
         output.Result(result, $"Node {id} has joined. {Admission.Outlook(result)}");
         return ExitCode.Done;
