@@ -3,7 +3,7 @@
 // Each order makes a new connection, and is answered with one line, which may begin with "error:".
 //   node            the node id of the server that it has reached
 //   copy            loads 20 MB into the table "loaded", and answers "copied"
-//   write           commits write(DRIVER) until that returns false, and answers how often
+//   write           commits write(DRIVER), 20 ms each, until that is false; answers how often
 //   write-prepared  the same with a named prepared statement
 // Npgsql runs in this process. The others are the programs in drivers/, which read "ORDER STRING".
 // Threading: one order at a time. Failure: a driver that is missing fails the test.
@@ -125,6 +125,7 @@ internal sealed class Client(string driver, string[] onHost) : IAsyncDisposable
         {
             await using var transaction = await db.BeginTransactionAsync();
             goesOn = (bool)(await write.ExecuteScalarAsync())!;
+            await Task.Delay(20); // The application works within its transaction.
             await transaction.CommitAsync();
         }
 

@@ -24,7 +24,7 @@ public sealed class DriverTests : ClientTest
             Drivers.All.Where(driver => driver.Name != "node-postgres"),
             driver => Assert.Contains(driver.StringOf(new(HostsOfManual, "shop", false)), page));
         Assert.Contains(
-            $"\"{Drivers.LibpqTimeouts.Replace('&', ' ')}\"",
+            $"\"connect_timeout=2 {Drivers.Keepalives.Replace('&', ' ')}\"",
             File.ReadAllText($"{TestRun.Top}/tests/PgRaft.Chaos/Database/HostLossRun.cs"));
         Assert.All(
             Directory.GetFiles($"{TestRun.Top}/docs", "*", SearchOption.AllDirectories)
@@ -139,28 +139,28 @@ public sealed class DriverTests : ClientTest
     private async Task FollowAndCopyAsync(int seconds)
     {
         string[] strings = await StringsAsync();
-        Assert.All(
-            await AskAllAsync("node", await StringsAsync("--standby")),
-            answer => Assert.Matches(": [23]$", answer));
+        await AssertFoundAsync("[23]", await StringsAsync("--standby"));
         foreach (int primary in (int[])[3, 2])
         {
             await SwitchOverAsync(primary);
-            await AssertFoundAsync(primary, strings);
+            await AssertFoundAsync($"{primary}", strings);
         }
 
         await AssertCopiesWaitAsync(Sites[1], strings, seconds);
         await Sites[0].CrashAsync();
-        await AssertFoundAsync(2, strings);
+        await AssertFoundAsync("2", strings);
     }
 
-    // Npgsql remembers the roles for a moment, and may fail meanwhile. No driver takes a standby.
-    private Task<string[]> AssertFoundAsync(int primary, string[] strings) => Poll.UntilAsync(
-        "Npgsql finds the primary too",
+    // Npgsql remembers the roles for a moment, and may fail meanwhile. On a busy machine any
+    // driver may reach its limit of 2 s. None may take the wrong server.
+    private Task<string[]> AssertFoundAsync(string node, string[] strings) => Poll.UntilAsync(
+        $"each driver finds node {node}",
         async () =>
         {
             string[] answers = await AskAllAsync("node", strings);
-            Assert.All(answers, answer => Assert.Matches($": {primary}$|^npgsql: error", answer));
+            Assert.All(answers, answer => Assert.Matches(
+                $"(?i): {node}$|^npgsql: error|error: .*(timeout|timed out)", answer));
             return answers;
         },
-        answers => !answers.Any(answer => answer.Contains("error")));
+        answers => !answers.Any(answer => answer.Contains("error")), TimeSpan.FromSeconds(60));
 }

@@ -6,7 +6,6 @@ public sealed class PooledDriverTests : ClientTest
 {
     private const int Switchovers = 20;
 
-    // A transaction takes a few milliseconds, so that most pauses meet one that is running.
     private const string Schema = $"""
         CREATE TABLE written (driver text);
         CREATE TABLE enough ();
@@ -24,9 +23,13 @@ public sealed class PooledDriverTests : ClientTest
         await StartAsync(["libpq", "jdbc", "npgsql", "asyncpg", "node-postgres"]);
         await Sites[0].SqlAsync(Schema);
         await StartPoolerAsync(isNew: order == "write-prepared");
-        var writing = AskAllAsync(order, await StringsAsync());
+        Task<string>[] writing =
+        [
+            .. Clients.Zip(await StringsAsync(), async (client, text) =>
+                $"{client.Driver}: {await client.AskAsync(order, text)}"),
+        ];
 
-        for (int turn = 1; turn <= Switchovers && !writing.IsCompleted; turn++)
+        for (int turn = 1; turn <= Switchovers; turn++)
         {
             await AwaitCommitsAsync(writing);
             await SwitchOverAsync((turn % Sites.Length) + 1);
@@ -41,7 +44,7 @@ public sealed class PooledDriverTests : ClientTest
         await AwaitCommitsAsync(writing);
         await (await PrimaryAsync()).SqlAsync("INSERT INTO enough DEFAULT VALUES");
 
-        string[] counts = await writing;
+        string[] counts = await Task.WhenAll(writing).InTimeAsync();
         TestContext.Current.TestOutputHelper!.WriteLine(string.Join('\n', counts));
         Assert.Equal(
             counts.Order(StringComparer.Ordinal),
@@ -96,15 +99,20 @@ public sealed class PooledDriverTests : ClientTest
         return Sites[Array.IndexOf(answers, "f")];
     }
 
-    // Each client commits again, unless one has ended, which the caller then finds.
-    private async Task AwaitCommitsAsync(Task writing)
+    // Each client commits again. One that has answered has ended with an error.
+    private async Task AwaitCommitsAsync(Task<string>[] writing)
     {
         var primary = await PrimaryAsync();
         string mark = await primary.SqlAsync("SELECT pg_current_xact_id()");
         await Poll.UntilAsync(
             "each client commits",
-            async () => writing.IsCompleted || $"{Clients.Length}" == await primary.SqlAsync(
-                $"SELECT count(DISTINCT driver) FROM written WHERE xmin::text::bigint > {mark}"),
+            async () => writing.Any(client => client.IsCompleted)
+                ? "ended"
+                : await primary.SqlAsync(
+                    $"SELECT DISTINCT driver FROM written WHERE xmin::text::bigint > {mark}"),
+            drivers => drivers == "ended" || drivers.Split('\n').Length == Clients.Length,
             TimeSpan.FromSeconds(60));
+        string[] errors = await Task.WhenAll(writing.Where(client => client.IsCompleted));
+        Assert.True(errors is [], string.Join('\n', errors));
     }
 }

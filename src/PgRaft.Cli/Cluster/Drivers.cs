@@ -30,8 +30,7 @@ internal sealed record Driver(string Name, Func<Destination, string> StringOf, s
 
 internal static class Drivers
 {
-    public const string LibpqTimeouts =
-        "connect_timeout=2&keepalives_idle=2&keepalives_interval=1&keepalives_count=3";
+    public const string Keepalives = "keepalives_idle=2&keepalives_interval=1&keepalives_count=3";
 
     private const string PassesOver =
         "A new connection takes 2 s longer if the lost host is tried first.";
@@ -44,7 +43,7 @@ internal static class Drivers
 
     public static readonly Driver[] All =
     [
-        new("libpq", to => UriOf(to, Role(to, "read-write"), LibpqTimeouts), LibpqCost),
+        new("libpq", to => UriOf(to, Role(to, "read-write"), Timeout(to), Keepalives), LibpqCost),
         new(
             "jdbc", Jdbc,
             $"{PassesOver} A client that waits for an answer waits for two hours, unless you lower "
@@ -61,10 +60,10 @@ internal static class Drivers
                 + "without end. Use a pooler. This string needs asyncpg 0.28 or later."),
         new("sqlalchemy", SqlAlchemy, LibpqCost),
         new(
-            "pgx", to => UriOf(to, Role(to, "read-write"), "connect_timeout=2"),
+            "pgx", to => UriOf(to, Role(to, "read-write"), Timeout(to)),
             $"{PassesOver} A statement waits for minutes, unless its context has a deadline."),
         new(
-            "postgres.js", to => UriOf(to, Role(to, "primary"), "connect_timeout=2&keep_alive=2"),
+            "postgres.js", to => UriOf(to, Role(to, "primary"), Timeout(to), "keep_alive=2"),
             $"{PassesOver} Before release 4, its query fails then. A client that waits for an "
                 + $"answer gets an error after about 12 s. {SentStatement}"),
         new(
@@ -79,6 +78,10 @@ internal static class Drivers
             ExitCode.Usage, $"pgraft has no connection string for \"{name}\"",
             $"Choose one of: {string.Join(", ", All.Select(d => d.Name))}. psql, psycopg and other "
                 + "drivers that are built on libpq take the string for libpq.");
+
+    // It serves to reach the next host. The only pooler has none, and may hold a login back.
+    private static string? Timeout(Destination to, string parameter = "connect_timeout=2") =>
+        to is { IsPooled: true, Hosts.Length: 1 } ? null : parameter;
 
     private static string? Role(Destination to, string primary) => to.IsPooled
         ? null
@@ -96,7 +99,7 @@ internal static class Drivers
         to,
         to.IsPooled ? null
             : $"targetServerType={(to.PrefersStandby ? "preferSecondary" : "primary")}",
-        "hostRecheckSeconds=0", "connectTimeout=2", "tcpKeepAlive=true");
+        "hostRecheckSeconds=0", Timeout(to, "connectTimeout=2"), "tcpKeepAlive=true");
 
     // Npgsql refuses to ask a single host for its role. Its default of 30 s for a command would cut
     // a COPY that waits. If it did not remember hosts, each use of its pool would try a lost one.
@@ -109,7 +112,8 @@ internal static class Drivers
         + (to.Hosts.Length == 1 || to.IsPooled ? ""
             : $";Target Session Attributes={(to.PrefersStandby ? "prefer-standby" : "read-write")}")
         + (to.PoolsTransactions ? ";No Reset On Close=true" : "")
-        + ";Timeout=2;Command Timeout=120;Tcp Keepalive=true;Tcp Keepalive Time=2"
+        + Timeout(to, ";Timeout=2")
+        + ";Command Timeout=120;Tcp Keepalive=true;Tcp Keepalive Time=2"
         + ";Tcp Keepalive Interval=1";
 
     // Its URL has room for one host, and its releases disagree on whether the path is escaped.
@@ -119,7 +123,7 @@ internal static class Drivers
         return $"postgresql:///{(name == to.Database ? $"{name}?" : $"?dbname={name}&")}"
             + $"host={string.Join(',', to.Hosts.Select(h => h.Host))}"
             + $"&port={string.Join(',', to.Hosts.Select(h => h.Port))}"
-            + $"&{Query(Role(to, "read-write"), LibpqTimeouts)}";
+            + $"&{Query(Role(to, "read-write"), Timeout(to), Keepalives)}";
     }
 
     private static string NodePostgres(Destination to) => to.IsPooled

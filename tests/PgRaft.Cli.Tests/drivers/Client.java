@@ -41,6 +41,7 @@ class Client {
             statement.setString(1, "jdbc");
             var row = statement.executeQuery();
             goesOn = row.next() && row.getBoolean(1);
+            Thread.sleep(20);
             db.commit();
         }
         return "" + count;

@@ -34,6 +34,7 @@ const drivers = {
       for (let goesOn = true; goesOn; count++) {
         await db.query('BEGIN')
         goesOn = (await db.query(query)).rows[0].write
+        await require('timers/promises').setTimeout(20)
         await db.query('COMMIT')
       }
       return count

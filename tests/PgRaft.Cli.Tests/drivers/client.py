@@ -2,6 +2,7 @@
 import asyncio
 import io
 import sys
+import time
 
 NODE = "SELECT current_setting('pgraft.node_id')"
 COPY = "COPY loaded FROM STDIN"
@@ -28,6 +29,7 @@ class Psycopg:
             count, goes_on = 0, True
             while goes_on:
                 goes_on = db.execute("SELECT write(%s)", ["libpq"]).fetchone()[0]
+                time.sleep(0.02)
                 db.commit()
                 count += 1
         return count
@@ -76,6 +78,7 @@ class Asyncpg:
             while goes_on:
                 async with db.transaction():
                     goes_on = await db.fetchval("SELECT write($1)", "asyncpg")
+                    await asyncio.sleep(0.02)
                 count += 1
             return count
         return self.run(work, statement_cache_size=100 if prepared else 0)
