@@ -92,12 +92,14 @@ public sealed class DriverTests : ClientTest
         await FollowAndCopyAsync(seconds: 61);
     }
 
-    // What the program says of a lost host. asyncpg is left out: it waits for a minute, and fails.
+    // What the program says of a lost host. asyncpg and Debian 12's psycopg 3 fail, so SQLAlchemy
+    // with psycopg 2 stands for libpq.
     [Fact]
     [Trait("Category", "long")]
     public async Task New_connections_pass_over_a_lost_host()
     {
-        await StartAsync([.. CheapDrivers, "pgx"], await NewHostsAsync());
+        await StartAsync(
+            ["jdbc", "npgsql", "sqlalchemy", "postgres.js", "pgx"], await NewHostsAsync());
         string[] strings = await StringsAsync();
         await SwitchOverAsync(2);
         await Command.RunAsync("env", [.. Sites[0].OnHost, "iptables", "-P", "OUTPUT", "DROP"]);

@@ -39,7 +39,8 @@ internal static class Drivers
         + "minutes, or 6 s with net.ipv4.tcp_retries2 = 4 on the client's host.";
 
     private const string LibpqCost =
-        $"{PassesOver} A client that waits for an answer gets an error after 5 s. {SentStatement}";
+        $"{PassesOver} With an old psycopg 3, such as Debian 12's, it fails then. A client that "
+        + $"waits for an answer gets an error after 5 s. {SentStatement}";
 
     public static readonly Driver[] All =
     [
