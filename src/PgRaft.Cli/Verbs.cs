@@ -146,7 +146,7 @@ internal sealed class Verbs(Output output)
             g => g.GetValue(BeforeStop.Install)
                 ? StopUnit.Install(Member(g), output)
                 : new BeforeStop(Cluster(g), output).Run(WaitOf(g)),
-            "before-stop && pg_ctl stop", "before-stop --install"),
+            "before-stop", "before-stop --install"),
         Verb(
             "failover", "Replace the primary now, whatever its state.", [AcceptLoss, Yes],
             g => new Orders(Cluster(g), output).Failover(g.GetValue(AcceptLoss), g.GetValue(Yes)),
