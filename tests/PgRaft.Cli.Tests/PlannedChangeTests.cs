@@ -1,0 +1,32 @@
+// The preparation of a planned change is not left out because of a passing state of the cluster.
+using System.Globalization;
+
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "long")]
+public sealed class PlannedChangeTests : ProgramTest
+{
+    // A new leader lists no primary until that has reported to it.
+    [Fact]
+    public async Task Clients_are_waited_for_also_during_a_change_of_the_leader()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        Site[] sites = [first, await JoinAsync(invitation), await JoinAsync(invitation)];
+        for (int turn = 0; turn < 12; turn++)
+        {
+            await first.AwaitHealthyAsync();
+            int leader = int.Parse(
+                await first.SqlAsync("SELECT pgraft_get_leader()"), CultureInfo.InvariantCulture);
+
+            // Each turn moves the change to a later moment of the program's run.
+            var transfer = sites[leader - 1].TrySqlAsync($"""
+                SELECT pg_sleep({turn} * 0.05),
+                    pgraft_transfer_leadership({(leader % sites.Length) + 1})
+                """);
+            var result = await first.TryRunAsync(["switchover"]);
+            await transfer;
+
+            Assert.DoesNotContain("not waited for", result.Output);
+        }
+    }
+}
