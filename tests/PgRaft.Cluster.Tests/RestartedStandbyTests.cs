@@ -7,8 +7,8 @@ namespace PgRaft.Cluster.Tests;
 public sealed class RestartedStandbyTests : ServerTest
 {
     private const string Delay = "recovery_min_apply_delay";
-    private const string Waits = "SELECT EXISTS (SELECT FROM pg_stat_activity "
-        + "WHERE backend_type = 'startup' AND wait_event_type = 'Lock')";
+    private const string Wait = "SELECT concat_ws(' ', wait_event_type, wait_event) "
+        + "FROM pg_stat_activity WHERE backend_type = 'startup'";
 
     [Fact]
     public async Task A_query_that_holds_up_its_replay_is_cancelled_for_a_failover()
@@ -40,7 +40,11 @@ public sealed class RestartedStandbyTests : ServerTest
         await reader.ExecuteAsync("BEGIN; TABLE second");
         next.Settings[Delay] = "0";
         await next.ReloadAsync();
-        await Poll.UntilAsync("replay waits for the query", () => next.ScalarAsync<bool>(Waits));
+
+        // If the changes have pruned a page of the catalog, its snapshot is in the way first.
+        await Poll.UntilAsync(
+            "replay waits for the query", () => next.ScalarAsync<string>(Wait),
+            wait => wait is "Lock relation" or "IPC RecoveryConflictSnapshot");
         await other.StartAsync();
 
         await (await cluster.PrimaryAsync()).ExecuteAsync("INSERT INTO second VALUES (1)");

@@ -85,6 +85,7 @@ public sealed class DatabaseStatusColumnTests : ServerTest
         await third.WaitForLogAsync("history: failover");
         await third.RestartAsync();
 
+        // A primary that is killed may have reported WAL that no standby has got.
         string[] wanted =
         [
             "switchover|2|1|2|as requested|on call on node 1|True",
@@ -94,7 +95,8 @@ public sealed class DatabaseStatusColumnTests : ServerTest
             "both changes",
             () => third.RowsAsync("""
                 SELECT kind, epoch, from_node, to_node, cause, ordered_by,
-                    from_lsn <= to_lsn AND pause BETWEEN '1 ms' AND now() - at
+                    (from_lsn <= to_lsn OR (kind = 'failover' AND to_lsn > '0/0'))
+                        AND pause BETWEEN '1 ms' AND now() - at
                 FROM pgraft.failover_history WHERE from_node IS NOT NULL AND epoch < 4
                 ORDER BY number
                 """),
