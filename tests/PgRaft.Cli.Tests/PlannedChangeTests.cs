@@ -18,15 +18,14 @@ public sealed class PlannedChangeTests : ProgramTest
             int leader = int.Parse(
                 await first.SqlAsync("SELECT pgraft_get_leader()"), CultureInfo.InvariantCulture);
 
-            // Each turn moves the change to a later moment of the program's run.
-            var transfer = sites[leader - 1].TrySqlAsync($"""
-                SELECT pg_sleep({turn} * 0.05),
-                    pgraft_transfer_leadership({(leader % sites.Length) + 1})
-                """);
-            var result = await first.TryRunAsync(["switchover"]);
-            await transfer;
+            var switchover = first.TryRunAsync(["switchover"]);
 
-            Assert.DoesNotContain("not waited for", result.Output);
+            // This waits for nothing: each turn puts the change at a later moment of that run.
+            await Task.Delay(turn * 50, TestContext.Current.CancellationToken);
+            await sites[leader - 1].TrySqlAsync(
+                $"SELECT pgraft_transfer_leadership({(leader % sites.Length) + 1})");
+
+            Assert.DoesNotContain("not waited for", (await switchover).Output);
         }
     }
 }
