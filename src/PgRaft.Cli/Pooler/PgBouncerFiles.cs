@@ -50,6 +50,7 @@ internal sealed class PgBouncerFiles(PoolerSettings settings, string home, Versi
     }
 
     // With sessions the servers' own limits count: a pool that is full would keep a client waiting.
+    // Without client_tls_ca_file PgBouncer loads the system's authorities, which a host may lack.
     private string SettingsOf(Route route)
     {
         bool verifiesNames = settings.AuthorityFile is not null
@@ -71,6 +72,7 @@ internal sealed class PgBouncerFiles(PoolerSettings settings, string home, Versi
             client_tls_sslmode = prefer
             client_tls_cert_file = {settings.CertificateFile ?? Certificate}
             client_tls_key_file = {settings.KeyFile ?? Key}
+            client_tls_ca_file = {Certificate}
             server_tls_sslmode = {(verifiesNames ? "verify-full" : "verify-ca")}
             server_tls_ca_file = {Authorities}
             log_connections = 0
