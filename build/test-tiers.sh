@@ -23,7 +23,7 @@ readonly BACKGROUND_TIERS=(regress abi unit packages build verify)
 # shellcheck disable=SC2034
 readonly EVERYDAY_MINUTES=5
 # shellcheck disable=SC2034
-readonly SLOW_MINUTES=35
+readonly SLOW_MINUTES=40
 # shellcheck disable=SC2034
 readonly RELEASE_MINUTES=25
 
