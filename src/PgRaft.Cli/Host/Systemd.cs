@@ -1,5 +1,7 @@
-// The units that run a PostgreSQL server. One that is down is known by PGDATA, as on Red Hat.
-// Threading: blocks the caller. Failure: without systemd there are none.
+// The units that run a PostgreSQL server, and those that the program adds. A server that is down is
+// known by PGDATA, as on Red Hat.
+// Threading: blocks the caller. Failure: without systemd there are no units. To add or remove one
+// needs root, and fails with CommandException or IOException.
 namespace PgRaft.Cli.Host;
 
 internal static class Systemd
@@ -46,11 +48,44 @@ internal static class Systemd
     public static ProgramResult Order(string action, string unit) =>
         Programs.TryRun("systemctl", ["--no-ask-password", action, unit], asCaller: true);
 
+    /// <summary>The file of a unit that the program adds.</summary>
+    public static string FileOf(string unit) => $"/etc/systemd/system/{unit}";
+
+    /// <summary>Writes the unit, enables it and starts it.</summary>
+    public static void Add(string unit, string text)
+    {
+        Owner.AsCaller(() =>
+        {
+            Files.Write(FileOf(unit), RawText.Encode(text), 0b110_100_100);
+            return true;
+        });
+        Change("enable", "--now", unit);
+    }
+
+    /// <summary>Disables a unit that the program has added, and deletes it.</summary>
+    /// <param name="unit">Its name.</param>
+    /// <param name="stops">False for one that ends with another, and refuses to be stopped.</param>
+    public static void Remove(string unit, bool stops)
+    {
+        Change(stops ? ["disable", "--now", unit] : ["disable", unit]);
+        Owner.AsCaller(() =>
+        {
+            Files.Delete(FileOf(unit));
+            return true;
+        });
+
+        // If this fails, systemd only remembers a unit that nothing starts.
+        Programs.TryRun("systemctl", ["daemon-reload"], asCaller: true);
+    }
+
     /// <summary>A program, as the first word of a unit's command.</summary>
     public static string Quote(string word) => $"\"{word.Replace(@"\", @"\\")
         .Replace("\"", "\\\"").Replace("%", "%%")}\"";
 
     public static string QuoteArgument(string word) => Quote(word).Replace("$", "$$");
+
+    private static void Change(params string[] arguments) =>
+        Programs.Checked("systemctl", Programs.TryRun("systemctl", arguments, asCaller: true));
 
     private static string Show(string unit, string property) =>
         Ask("show", $"--property={property}", "--value", "--", unit);

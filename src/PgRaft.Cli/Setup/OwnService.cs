@@ -15,8 +15,6 @@ internal sealed class OwnService(string verb, params string[] users)
     // As PostgreSQL's user it could read a member's secrets, and log in as the superuser.
     public static readonly OwnService Pooler = new("pooler", "pgraft-pooler");
 
-    private const string Units = "/etc/systemd/system";
-
     private static readonly OwnService[] All = [Witness, Pooler];
 
     public string Verb => verb;
@@ -136,15 +134,7 @@ internal sealed class OwnService(string verb, params string[] users)
         }
 
         string unit = NameOf(own, $"{port}");
-        Owner.AsCaller(() =>
-        {
-            Files.Write(
-                $"{Units}/{unit}",
-                RawText.Encode(TextOf(program, own.Home, owner.Name)), 0b110_100_100);
-            return true;
-        });
-        Programs.Checked(
-            "systemctl", Programs.TryRun("systemctl", ["enable", "--now", unit], asCaller: true));
+        Systemd.Add(unit, TextOf(program, own.Home, owner.Name));
         output.Step("Service", unit);
         return $"journalctl -u {unit}";
     }
@@ -153,7 +143,7 @@ internal sealed class OwnService(string verb, params string[] users)
     public void Remove(LocalServer own, string? port, TimeSpan stallLimit, Output output)
     {
         string unit = NameOf(own, port);
-        if (!unit.Contains('/') && Files.Read($"{Units}/{unit}")
+        if (!unit.Contains('/') && Files.Read(Systemd.FileOf(unit))
             .Contains($" {ArgumentsOf(own.Home)}\n", StringComparison.Ordinal))
         {
             RemoveUnit(unit, output);
@@ -175,14 +165,7 @@ internal sealed class OwnService(string verb, params string[] users)
                 ExitCode.Refused, $"only root can remove {unit}", "Run pgraft with sudo.");
         }
 
-        Programs.Checked(
-            "systemctl", Programs.TryRun("systemctl", ["disable", "--now", unit], asCaller: true));
-        Owner.AsCaller(() =>
-        {
-            Files.Delete($"{Units}/{unit}");
-            return true;
-        });
-        Programs.TryRun("systemctl", ["daemon-reload"], asCaller: true);
+        Systemd.Remove(unit, stops: true);
         output.Step("Service", $"{unit} is stopped and deleted");
     }
 

@@ -11,8 +11,6 @@ namespace PgRaft.Cli.Setup;
 
 internal sealed partial class StopUnit(LocalServer server, Installation installation, string unit)
 {
-    private const string Units = "/etc/systemd/system";
-
     private const string Lack =
         "a stop or a reboot of this server as the primary does not switch over first";
 
@@ -97,24 +95,18 @@ internal sealed partial class StopUnit(LocalServer server, Installation installa
     /// <summary>After the server has stopped.</summary>
     public void Remove(Output output)
     {
-        if (!File.Exists($"{Units}/{Name}"))
+        if (!File.Exists(Systemd.FileOf(Name)))
         {
             return;
         }
 
         if (Owner.Assumed is null)
         {
-            output.Step("Warning", $"as root, disable and delete {Units}/{Name}");
+            output.Step("Warning", $"as root, disable and delete {Systemd.FileOf(Name)}");
             return;
         }
 
-        Systemctl("disable", Name);
-        Owner.AsCaller(() =>
-        {
-            Files.Delete($"{Units}/{Name}");
-            return true;
-        });
-        Systemctl("daemon-reload");
+        Systemd.Remove(Name, stops: false);
     }
 
     /// <summary>For "pgraft check"; null = all is well.</summary>
@@ -126,9 +118,6 @@ internal sealed partial class StopUnit(LocalServer server, Installation installa
         ["finding"] = Lack,
         ["advice"] = $"Run on each server's host: {Command}",
     };
-
-    private static void Systemctl(params string[] arguments) =>
-        Programs.Checked("systemctl", Programs.TryRun("systemctl", arguments, asCaller: true));
 
     [GeneratedRegex(@"\A[A-Za-z0-9][A-Za-z0-9:_.@\\-]*\.service\z")]
     private static partial Regex UnitName();
@@ -143,13 +132,6 @@ internal sealed partial class StopUnit(LocalServer server, Installation installa
             && !installation.BinDirectory.Any(char.IsControl)
             ? installation.PathOf("pgraft")
             : Environment.ProcessPath!;
-        Owner.AsCaller(() =>
-        {
-            Files.Write(
-                $"{Units}/{Name}", RawText.Encode(TextOf(unit, program, server.Data, owner.Name)),
-                0b110_100_100);
-            return true;
-        });
-        Systemctl("enable", "--now", Name);
+        Systemd.Add(Name, TextOf(unit, program, server.Data, owner.Name));
     }
 }
