@@ -30,6 +30,10 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         FROM pgraft.database d, pgraft.health h
         """;
 
+    private const int ReportLimitMs = 2500;
+
+    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(50);
+
     /// <summary>For a host that is no member yet: whom to ask instead of its own server.</summary>
     public Endpoint[]? Contacts { get; init; }
 
@@ -109,11 +113,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
             "\"pgraft adopt\" takes over a cluster that was set up by hand.");
         using var any = Open();
         any.Seconds = seconds;
-        var primary = Members(any).FirstOrDefault(m => (string?)m!["role"] == "primary");
-        return login.Open(
-            Endpoint.OfMember((string?)primary?["address"]) ?? throw new CommandException(
-                ExitCode.Unavailable, "the cluster has no primary", "See \"pgraft status\"."),
-            seconds);
+        return login.Open(FindPrimary(any), seconds);
     }
 
     /// <summary>The rows of pgraft.cluster. A silent server has the address that it had last.
@@ -163,6 +163,27 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
                     + "\"pgraft init\" on the primary repairs a cluster, or begins a new one"
                 : e.Message.Replace($"{name}: ", "") + (e.Detail is null ? "" : $": {e.Detail}");
             return new(null, null, $"{name}: {problem}");
+        }
+    }
+
+    // A new leader lists no primary until that has reported to it.
+    private Endpoint FindPrimary(Session any)
+    {
+        for (long giveUpMs = Environment.TickCount64 + ReportLimitMs; ; Wait.Pause(Rest))
+        {
+            try
+            {
+                var primary = Members(any).FirstOrDefault(m => (string?)m!["role"] == "primary");
+                return Endpoint.OfMember((string?)primary?["address"])
+                    ?? throw new CommandException(
+                        ExitCode.Unavailable, "the cluster has no primary",
+                        "See \"pgraft status\".");
+            }
+            catch (CommandException e)
+                when (e.Code == ExitCode.Unavailable && Environment.TickCount64 < giveUpMs)
+            {
+                // It is asked again.
+            }
         }
     }
 

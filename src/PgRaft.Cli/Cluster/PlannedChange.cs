@@ -35,8 +35,7 @@ internal sealed class PlannedChange(Session? primary) : IDisposable
         Session? primary = null;
         try
         {
-            // A new leader lists no primary until that has reported to it.
-            primary = Wait.Get(output, limit / 2, () => OpenPrimary(cluster));
+            primary = OpenPrimary(cluster);
             if (primary is not null)
             {
                 Prepare(primary, limit, output);
