@@ -23,6 +23,22 @@ COMMENT ON FUNCTION pgraft.why_needed(integer) IS
 REVOKE ALL ON FUNCTION pgraft.why_needed(integer) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgraft.why_needed(integer) TO pgraft_monitor;
 
+-- A session outlasts the password with which it began.
+
+CREATE FUNCTION pgraft.require_token() RETURNS void
+	LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user
+			AND starts_with(rolname, 'pgraft_token_') AND rolvaliduntil > clock_timestamp()
+			AND pg_has_role(oid, to_regrole('pgraft_join'), 'MEMBER')) THEN
+		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session has no valid token',
+			HINT = 'Run "pgraft token" on a member.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION pgraft.require_token() IS 'fails unless this session is that of a valid token';
+REVOKE ALL ON FUNCTION pgraft.require_token() FROM PUBLIC;
+
 -- A new member also gets pg_ident.conf, and learns which settings belong in pgraft.conf.
 
 CREATE OR REPLACE FUNCTION pgraft.enroll() RETURNS json
@@ -31,12 +47,7 @@ DECLARE
 	secret_file text := current_setting('pgraft.cluster_secret_file');
 	ident_file text := current_setting('ident_file');
 BEGIN
-	-- A session outlasts the password with which it began.
-	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user
-			AND starts_with(rolname, 'pgraft_token_') AND rolvaliduntil > clock_timestamp()) THEN
-		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session has no valid token',
-			HINT = 'Run "pgraft token" on a member.';
-	END IF;
+	PERFORM pgraft.require_token();
 	RETURN json_build_object(
 		'cluster', current_setting('pgraft.cluster_id'),
 		'system_id', (SELECT system_identifier::text FROM pg_control_system()),
@@ -215,12 +226,7 @@ CREATE FUNCTION pgraft.add_pooler(name text, verifier text, address text, pool_m
 DECLARE
 	login text := 'pgraft_' || name;
 BEGIN
-	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user
-			AND starts_with(rolname, 'pgraft_token_') AND rolvaliduntil > clock_timestamp()
-			AND pg_has_role(oid, to_regrole('pgraft_join'), 'MEMBER')) THEN
-		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session has no valid token',
-			HINT = 'Run "pgraft token" on a member.';
-	END IF;
+	PERFORM pgraft.require_token();
 	IF (name ~ '^pooler_[0-9a-f]{8}$' AND starts_with(verifier, 'SCRAM-SHA-256$')
 			AND address ~ '^[!-~]+$' AND pool_mode IN ('session', 'transaction')) IS NOT TRUE THEN
 		RAISE invalid_parameter_value USING
