@@ -287,17 +287,19 @@ COMMENT ON FUNCTION pgraft.remove_pooler(text) IS 'ends the login of a pooler';
 -- that were made in another database need not be valid in this one's encoding.
 
 CREATE FUNCTION pgraft.get_pooler_logins() RETURNS json
-	LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	WITH privileged AS MATERIALIZED (
+	LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH RECURSIVE privileged AS (
 		SELECT oid FROM pg_authid WHERE rolsuper OR rolreplication OR rolname IN ('pgraft_join',
-			'pg_read_server_files', 'pg_write_server_files', 'pg_execute_server_program'))
+			'pg_read_server_files', 'pg_write_server_files', 'pg_execute_server_program')
+		UNION
+		SELECT m.member FROM pg_auth_members m JOIN privileged p ON m.roleid = p.oid)
 	SELECT json_build_object(
 		'users', (SELECT json_object_agg(
 				encode(decode(replace(rolname, E'\\', E'\\\\'), 'escape'), 'hex'), rolpassword ORDER BY oid)
 			FROM pg_authid r
 			WHERE rolcanlogin AND rolpassword ~ '^SCRAM-SHA-256[$][0-9A-Za-z+/=:$]+$'
 				AND coalesce(rolvaliduntil > now(), true)
-				AND NOT EXISTS (SELECT FROM privileged p WHERE pg_has_role(r.oid, p.oid, 'MEMBER'))),
+				AND r.oid NOT IN (SELECT oid FROM privileged)),
 		'databases', ARRAY(SELECT datname FROM pg_database
 			WHERE datallowconn AND datname ~ '^[A-Za-z0-9_.-]+$' ORDER BY oid),
 		'authority', ARRAY(SELECT (regexp_matches(
@@ -340,12 +342,20 @@ BEGIN
 			NULL;				-- No leader has answered, and the pooler keeps its list.
 		END;
 		IF is_primary THEN
-			logins := pgraft.get_pooler_logins();
-			digest := encode(sha256(convert_to(logins::text, 'UTF8')), 'hex');
+			-- The digest stands for all that the logins are made from, in the same snapshot, and costs
+			-- far less.  It has no password in it.  After a failover a transaction id can come again.
+			WITH present AS MATERIALIZED (SELECT encode(sha256(
+				pg_read_binary_file(current_setting('pgraft.tls_ca_file')) || convert_to(concat_ws(' ',
+					split_part(current_setting('pgraft.role'), ':', 1),
+					(SELECT sum(hashtextextended(concat_ws(' ', oid, xmin, rolvaliduntil > now()), 0)) FROM pg_authid),
+					(SELECT sum(hashtextextended(concat_ws(' ', roleid, member), 0)) FROM pg_auth_members),
+					(SELECT sum(hashtextextended(concat_ws(' ', oid, xmin), 0)) FROM pg_database)), 'UTF8')), 'hex') AS value)
+			SELECT value, CASE WHEN value <> known_logins THEN pgraft.get_pooler_logins() END
+			INTO digest, logins FROM present;
 		END IF;
 	END IF;
 	RETURN json_build_object('is_primary', is_primary, 'change', change, 'loaded', pg_conf_load_time(),
-		'servers', servers, 'digest', digest, 'logins', CASE WHEN digest <> known_logins THEN logins END);
+		'servers', servers, 'digest', digest, 'logins', logins);
 END
 $$;
 COMMENT ON FUNCTION pgraft.pooler_poll(text, text) IS
