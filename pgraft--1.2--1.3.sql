@@ -355,6 +355,7 @@ BEGIN
 		END IF;
 	END IF;
 	RETURN json_build_object('is_primary', is_primary, 'change', change, 'loaded', pg_conf_load_time(),
+		'epoch', substring(current_setting('pgraft.role', true) FROM '^[0-9]{1,18}')::bigint,
 		'servers', servers, 'digest', digest, 'logins', logins);
 END
 $$;

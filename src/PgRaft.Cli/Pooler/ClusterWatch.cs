@@ -27,6 +27,9 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
     private const int ReplacedMs = 500;
     private const int GiveUpMs = 15_000;
 
+    // Clients of standbys wait for the successor too, so not for long.
+    private const int VacancyMs = 1000;
+
     private readonly Dictionary<Endpoint, ServerWatch> _watches = [];
     private Dictionary<int, Endpoint> _servers = ReadServers(home);
     private volatile Listed[]? _listed;
@@ -35,11 +38,16 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
     private volatile bool _isHurried;
     private volatile bool _isLost;
     private long _wellMs = Environment.TickCount64;
+    private long? _deposedMs;
 
     public Route? Route { get; private set; }
 
     /// <summary>The planned change for which clients are to wait; null = there is none.</summary>
     public long? Change { get; private set; }
+
+    /// <summary>The primary is silent, and its epoch has just ended. No session outlives that, and
+    /// a successor is about to be promoted.</summary>
+    public bool IsVacant { get; private set; }
 
     public PoolerLogins? Logins => _logins;
 
@@ -108,6 +116,11 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
             Route = new(claim.Target, ChooseStandby() ?? claim.Target, logins);
         }
 
+        bool isDeposed = claim is not null && _watches[claim.Target.Server].SilentMs > ReplacedMs
+            && _watches.Values.Any(watch => watch.Epoch > claim.Epoch);
+        _deposedMs = isDeposed ? _deposedMs ?? nowMs : null;
+        IsVacant = nowMs - _deposedMs < VacancyMs;
+
         bool isWell = claim is not null
             && _watches[claim.Target.Server] is
             { IsConnected: true, Standby: null, SilentMs: < LateMs };
@@ -171,6 +184,7 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
     private bool IsGivenUp(ServerWatch watch) =>
         watch.Server == Route?.Primary.Server || watch.Server == Route?.Standby.Server
             ? watch is { IsConnected: false, SilentMs: > GiveUpMs }
+                || (IsVacant && watch.Server == Route.Primary.Server)
             : watch.SilentMs > ReplacedMs && (watch.Standby is null || watch.SilentMs > LostMs);
 
     private sealed record Listed(int NodeId, Endpoint? Server, string? Role, bool IsWell)

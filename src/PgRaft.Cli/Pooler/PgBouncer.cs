@@ -65,9 +65,14 @@ internal sealed class PgBouncer : IDisposable
                 ExitCode.Failed, $"{program} is \"{line}\"", $"Install {Oldest} or later.");
 
     /// <summary>New transactions wait from now on; so do new sessions.</summary>
-    public void Pause()
+    /// <param name="sparesLogins">False if they go to a primary that is one no more.</param>
+    public void Pause(bool sparesLogins = true)
     {
-        AwaitLogins();
+        if (sparesLogins)
+        {
+            AwaitLogins();
+        }
+
         _console.Run("PAUSE");
         IsPaused = true;
     }

@@ -63,7 +63,8 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
             }
 
             GiveBackMemory(cluster.IsHurried);
-            Alarm.WaitOne(_running?.Process.IsPaused == true && !_isDrained ? PausingMs
+            bool isPausing = _running?.Process.IsPaused == true && cluster.Change is not null;
+            Alarm.WaitOne(isPausing && !_isDrained ? PausingMs
                 : cluster.IsHurried ? HurriedMs
                 : CalmMs);
         }
@@ -105,7 +106,7 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
         var (process, files, before) = _running ??= Start(route);
         bool hasChanged = (route != before || _wantsReload) && (files.Write(route) | _wantsReload);
         (_running, _wantsReload) = ((process, files, route), false);
-        if (process.IsPaused && cluster.Change is null)
+        if (process.IsPaused && cluster is { Change: null, IsVacant: false })
         {
             process.Resume();
             PoolerLog.Tell("clients continue");
@@ -118,6 +119,14 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
         if (!process.IsPaused && cluster.HasLostServer)
         {
             process.DropClientsOf(cluster.IsLostAt);
+        }
+
+        // Those that were dropped log in again during the promotion, and not after it.
+        if (!process.IsPaused && cluster.IsVacant)
+        {
+            process.Pause(sparesLogins: false);
+            _isDrained = false;
+            PoolerLog.Tell("clients wait for the successor of the primary");
         }
 
         if (route != before)

@@ -20,7 +20,8 @@ internal sealed record Target(Endpoint Server, ServerCertificate Certificate);
 /// <param name="Target">The server.</param>
 /// <param name="AskedMs">When the question went out.</param>
 /// <param name="Change">When the planned change expires, which also names it; null = none.</param>
-internal sealed record Claim(Target Target, long AskedMs, long? Change);
+/// <param name="Epoch">In which it was the primary; null = it has not said.</param>
+internal sealed record Claim(Target Target, long AskedMs, long? Change, long? Epoch);
 
 internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, ClusterWatch cluster)
 {
@@ -40,6 +41,7 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
     private volatile string? _certificateProblem;
     private volatile IPAddress[] _addresses = [];
     private long _waitingSinceMs;
+    private long _epoch;
     private long _listedMs;
     private string? _failure;
 
@@ -50,6 +52,9 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
 
     /// <summary>Null unless it is connected, and a standby.</summary>
     public Target? Standby => _standby;
+
+    /// <summary>The latest that it knows of; 0 = it has not said, or is not connected.</summary>
+    public long Epoch => Volatile.Read(ref _epoch);
 
     public bool IsConnected => _isConnected;
 
@@ -99,6 +104,7 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
     private TimeSpan Fail(CommandException failure)
     {
         (_isConnected, _standby) = (false, null);
+        Volatile.Write(ref _epoch, 0);
         if (failure.SqlState is not null)
         {
             Volatile.Write(ref _waitingSinceMs, 0);
@@ -142,8 +148,14 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
 
             goneMs = answer["change"] is null ? goneMs ?? NowMs : null;
             change = (long?)answer["change"] ?? (askedMs - goneMs < ChangeGoneMs ? change : null);
-            _claim = isPrimary ? new(target, askedMs, change) : _claim;
+            long? epoch = (long?)answer["epoch"];
+            _claim = isPrimary ? new(target, askedMs, change, epoch) : _claim;
             (_isConnected, _failure) = (true, null);
+            if (Interlocked.Exchange(ref _epoch, epoch ?? 0) < epoch)
+            {
+                cluster.Wake();
+            }
+
             cluster.Take(answer);
             authority = Verify(target.Certificate, authority);
             loaded ??= (string?)answer["loaded"];
