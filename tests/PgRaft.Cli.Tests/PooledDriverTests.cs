@@ -71,23 +71,22 @@ public sealed class PooledDriverTests : ClientTest
     }
 
     // Debian 12 has PgBouncer 1.18, and 13 has 1.24. The pooler's user may not see this tree.
-    private async Task StartPoolerAsync(bool isNew)
+    private static async Task<string> CopyNewPgBouncerAsync()
     {
         string copy = await TestRun.NewDirectoryAsync("pgbouncer");
-        await (isNew
-            ? Command.RunAsync(
-                "env", "-C", $"{Client.Debian13}/..", "cp", "-a", "--parents", "bin/pgbouncer",
-                "usr/sbin/pgbouncer", "usr/lib/x86_64-linux-gnu", copy)
-            : Command.RunAsync($"{TestRun.Top}/build/pgbouncer.sh", $"{copy}/bin"));
-        var pooler = await NewSiteAsync();
-        var joined = await Command.TryRunAsServerUserAsync(
-            "env",
-            [
-                $"PATH={copy}/bin:/usr/bin:/bin", Site.Program,
-                .. ((string)Invitation["command"]!).Split(' ')[1..], "--pooler", "--pool-mode",
-                "transaction", "--address", pooler.Address, "--port", $"{pooler.Port}",
-                "-D", pooler.Data,
-            ]);
+        await Command.RunAsync(
+            "env", "-C", $"{Client.Debian13}/..", "cp", "-a", "--parents", "bin/pgbouncer",
+            "usr/sbin/pgbouncer", "usr/lib/x86_64-linux-gnu", copy);
+        return $"{copy}/bin";
+    }
+
+    private async Task StartPoolerAsync(bool isNew)
+    {
+        var pooler = await TestPooler.CreateAsync();
+        Owned.Push(new ShownPooler(pooler));
+        pooler.PgBouncerDirectory = isNew ? await CopyNewPgBouncerAsync() : null;
+        var joined = await pooler.JoinAsync(
+            [.. ((string)Invitation["command"]!).Split(' ')[1..], "--pool-mode", "transaction"]);
         Assert.True(joined.Status == 0, joined.Output);
         await Sites[0].AwaitAsync(0, $":{pooler.Port}", "uri");
     }

@@ -38,7 +38,7 @@ public abstract class PoolerTest : ProgramTest
     private protected async Task<TestPooler> NewPoolerAsync()
     {
         var pooler = await TestPooler.CreateAsync();
-        Owned.Push(new Shown(pooler));
+        Owned.Push(new ShownPooler(pooler));
         return pooler;
     }
 
@@ -64,19 +64,4 @@ public abstract class PoolerTest : ProgramTest
         Assert.True(
             result.Status == status && result.Output.Contains(text),
             $"not {status} with \"{text}\", but {result.Status}: {result.Output}");
-
-    private sealed class Shown(TestPooler pooler) : IAsyncDisposable
-    {
-        public ValueTask DisposeAsync()
-        {
-            if (TestContext.Current.TestState?.Result == TestResult.Failed
-                && File.Exists(pooler.LogFile))
-            {
-                TestContext.Current.TestOutputHelper?.WriteLine(string.Join(
-                    '\n', File.ReadLines(pooler.LogFile).TakeLast(80).Prepend("--- pooler")));
-            }
-
-            return pooler.DisposeAsync();
-        }
-    }
 }

@@ -21,6 +21,9 @@ internal sealed class TestPooler(string root, ServerPlace place) : IAsyncDisposa
     /// <summary>Whether they work in transaction mode. Known once a pooler has joined.</summary>
     public static bool HasPreparedStatements { get; private set; }
 
+    /// <summary>Where its PgBouncer is; null = it has the usual one.</summary>
+    public string? PgBouncerDirectory { get; set; }
+
     public string Address => place.Address;
 
     public int Port { get; } = Ports.Next();
@@ -32,7 +35,8 @@ internal sealed class TestPooler(string root, ServerPlace place) : IAsyncDisposa
     /// <summary>Of pgraft's part; 0 = it does not run.</summary>
     public int Pid => ServerProcesses.ServersBelow(root) is [var pid, ..] ? pid : 0;
 
-    public int PgBouncerPid => ServerProcesses.ChildrenOf(Pid) is [.., var pid] ? pid : 0;
+    public int PgBouncerPid =>
+        Pid is > 0 and var own && ServerProcesses.ChildrenOf(own) is [.., var pid] ? pid : 0;
 
     /// <param name="joinArguments">"join", the member, and the token.</param>
     /// <param name="mode">Of pooling.</param>
@@ -57,7 +61,8 @@ internal sealed class TestPooler(string root, ServerPlace place) : IAsyncDisposa
     /// <summary>Runs the program for it.</summary>
     public async Task<CommandResult> RunAsync(params string[] arguments)
     {
-        string path = $"{await Tool.Value}:{Environment.GetEnvironmentVariable("PATH")}";
+        string path = $"{PgBouncerDirectory ?? await Tool.Value}:"
+            + Environment.GetEnvironmentVariable("PATH");
         return await Command.TryRunAsServerUserInAsync(
             place, "env",
             [$"PATH={path}", $"{TestRun.BinDirectory}/pgraft", .. arguments, "-D", Directory]);
@@ -89,7 +94,8 @@ internal sealed class TestPooler(string root, ServerPlace place) : IAsyncDisposa
     public async Task KillAsync()
     {
         int[] pids = [.. ((int[])[Pid, PgBouncerPid]).Where(pid => pid > 0)];
-        ServerProcesses.Kill(pids[0]);
+        ServerProcesses.Kill(
+            pids is [var own, ..] ? own : throw new InvalidOperationException("No pooler runs."));
         await Poll.UntilAsync("the pooler ends", () => pids.All(ServerProcesses.HasEnded));
     }
 
