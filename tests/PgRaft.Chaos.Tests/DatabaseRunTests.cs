@@ -49,7 +49,8 @@ public sealed class DatabaseRunTests
         var (status, report) = await RunAsync(
             "--seconds", "40", "--seed", "1", "--database", "sync", "--poolers", "2", "--faults",
             "pooler-switchover,pooler-killed,pooler-pgbouncer-killed,pooler-frozen,"
-                + "pooler-misses-failover,pooler-abandoned");
+                + "pooler-pgbouncer-frozen,pooler-both-frozen,pooler-misses-failover,"
+                + "pooler-abandoned");
 
         Assert.True(status == 0, report);
         Assert.Matches("reads through 2 poolers: [1-9]", report);

@@ -27,6 +27,9 @@ internal sealed class ChaosPoolers(IReadOnlyList<TestPooler> all) : IAsyncDispos
 
     public SeenNumbers Reads { get; } = new("answered through a pooler");
 
+    /// <summary>How often all were seen to serve.</summary>
+    public int Checks { get; private set; }
+
     public static async Task<ChaosPoolers> JoinAsync(ManagedCluster cluster, int count)
     {
         List<TestPooler> poolers = [];
@@ -47,9 +50,13 @@ internal sealed class ChaosPoolers(IReadOnlyList<TestPooler> all) : IAsyncDispos
         _reading = Task.WhenAll(all.Select(pooler => Task.Run(() => ReadAsync(pooler))));
 
     /// <summary>Throws if one was left paused, or leads to no server that commits.</summary>
-    public Task AllServeAsync() => Task.WhenAll(all.Select(pooler => Poll.UntilAsync(
-        $"a commit through the pooler at port {pooler.Port}",
-        () => pooler.ScalarAsync<bool>("INSERT INTO probe VALUES (1) RETURNING true"))));
+    public async Task AllServeAsync()
+    {
+        await Task.WhenAll(all.Select(pooler => Poll.UntilAsync(
+            $"a commit through the pooler at port {pooler.Port}",
+            () => pooler.ScalarAsync<bool>("INSERT INTO probe VALUES (1) RETURNING true"))));
+        Checks++;
+    }
 
     public async ValueTask DisposeAsync()
     {

@@ -10,7 +10,16 @@ internal sealed partial class DatabaseFaults
     // About as long as the program needs until the new primary takes writes.
     private const int SwitchoverMs = 1200;
 
+    // One fault in so many is chosen among the poolers' kinds.
+    private const int PoolersTurn = 5;
+
     public IReadOnlyList<TestPooler> Poolers { get; init; } = [];
+
+    public static bool PausesPoolers(string kind) =>
+        IsOfPooler(kind) || kind is "power-in-switchover" or "power-in-restart";
+
+    private static bool IsOfPooler(string kind) =>
+        kind.StartsWith("pooler-", StringComparison.Ordinal);
 
     private TestPooler AnyPooler() => Poolers[_random.Next(Poolers.Count)];
 
@@ -45,15 +54,26 @@ internal sealed partial class DatabaseFaults
         return Task.CompletedTask;
     }
 
-    // pgraft's part, PgBouncer, or both.
-    private Task FreezePoolerAsync(TestPooler pooler, Func<Task>? meanwhile = null) => FreezeAsync(
-        _random.Next(3) switch
+    // At times for so long that pgraft's part replaces it.
+    private Task FreezePgBouncerAsync(TestPooler pooler) => FreezeAsync(
+        [pooler.PgBouncerPid], () => Task.Delay(_random.Next(ShortestMs, 2 * LongestMs)));
+
+    // The former primary comes back while pgraft's part, PgBouncer, or both are still frozen.
+    private async Task MissFailoverAsync(TestPooler pooler)
+    {
+        var primary = await cluster.PrimaryAsync(StartLimit);
+        int[] pids = _random.Next(3) switch
         {
             0 => [pooler.Pid],
             1 => [pooler.PgBouncerPid],
             _ => [pooler.Pid, pooler.PgBouncerPid],
-        },
-        meanwhile);
+        };
+        await FreezeAsync(pids, async () =>
+        {
+            await KillAsync(primary);
+            await PauseAsync();
+        });
+    }
 
     // The session that has paused the poolers stays, and orders nothing; or its server is killed.
     private async Task AbandonChangeAsync()

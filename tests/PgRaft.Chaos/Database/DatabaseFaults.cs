@@ -75,12 +75,11 @@ internal sealed partial class DatabaseFaults(
         ("pooler-switchover", (_, s) => PlanSwitchoverAsync(s)),
         ("pooler-killed", (f, s) => f.DuringSwitchoverAsync(s, f.KillPoolerAsync)),
         ("pooler-pgbouncer-killed", (f, s) => f.DuringSwitchoverAsync(s, f.KillPgBouncerAsync)),
-        ("pooler-frozen", (f, s) => f.DuringSwitchoverAsync(s, p => f.FreezePoolerAsync(p))),
-        ("pooler-misses-failover", (f, s) => f.FreezePoolerAsync(f.AnyPooler(), async () =>
-        {
-            await f.KillAsync(s);
-            await f.PauseAsync();
-        })),
+        ("pooler-frozen", (f, s) => f.DuringSwitchoverAsync(s, p => f.FreezeAsync([p.Pid]))),
+        ("pooler-pgbouncer-frozen", (f, s) => f.DuringSwitchoverAsync(s, f.FreezePgBouncerAsync)),
+        ("pooler-both-frozen",
+            (f, s) => f.DuringSwitchoverAsync(s, p => f.FreezeAsync([p.Pid, p.PgBouncerPid]))),
+        ("pooler-misses-failover", (f, _) => f.MissFailoverAsync(f.AnyPooler())),
         ("pooler-abandoned", (f, _) => f.AbandonChangeAsync()),
     ];
 
@@ -109,13 +108,20 @@ internal sealed partial class DatabaseFaults(
 
     /// <summary>Injects one and heals it.</summary>
     /// <param name="show">Is told what it is, as it begins.</param>
-    public async Task InjectAsync(Action<string> show)
+    /// <returns>Its kind.</returns>
+    public async Task<string> InjectAsync(Action<string> show)
     {
         var usable = All.Where(f => IsPossible(f.Name)
             && (options.HasAllFaults || options.Faults.Contains(f.Name))).ToArray();
         if (usable.Length == 0)
         {
             throw new ArgumentException("none of these faults is possible on this machine");
+        }
+
+        // Poolers have few of the kinds, and get more than their share.
+        if (usable.Any(f => IsOfPooler(f.Name)) && _random.Next(PoolersTurn) == 0)
+        {
+            usable = [.. usable.Where(f => IsOfPooler(f.Name))];
         }
 
         var (name, run) = usable[_random.Next(usable.Length)];
@@ -131,6 +137,7 @@ internal sealed partial class DatabaseFaults(
         name += _hadNoEffect ? " (without effect)" : "";
         _counts[name] = _counts.GetValueOrDefault(name) + 1;
         await Task.Delay(_random.Next(2000));
+        return name;
     }
 
     private bool IsPossible(string kind) => kind switch
@@ -145,7 +152,7 @@ internal sealed partial class DatabaseFaults(
         // The program refuses these where writes would stop.
         "power-in-reinit" or "power-in-restart"
             when options is { HasWitness: true, Database: "strict" } => false,
-        _ when kind.StartsWith("pooler-", StringComparison.Ordinal) => Poolers.Count > 0,
+        _ when IsOfPooler(kind) => Poolers.Count > 0,
         _ when IsOfPower(kind) => hosts.Powered.Count > 0,
         _ => hosts.Network is not null || !FaultCatalog.NetworkKinds.Contains(kind),
     };

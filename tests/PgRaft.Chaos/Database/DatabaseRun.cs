@@ -217,7 +217,13 @@ internal sealed class DatabaseRun(
         {
             for (int i = 0; i == 0 || (i < FaultsInStretch && DateTime.UtcNow < end); i++)
             {
-                await faults.InjectAsync(show);
+                // The next planned change would resume a pooler that this one has left paused.
+                if (DatabaseFaults.PausesPoolers(await faults.InjectAsync(show))
+                    && options.Poolers > 0)
+                {
+                    await cluster.SettledAsync(HealLimit);
+                    await poolers.AllServeAsync();
+                }
             }
 
             var (primary, lost) = await Poll.UntilAsync(
@@ -323,7 +329,8 @@ internal sealed class DatabaseRun(
         show($"current reads: {_currentReads}");
         if (options.Poolers > 0)
         {
-            show($"reads through {options.Poolers} poolers: {poolers.Reads.Judged}");
+            show($"reads through {options.Poolers} poolers: {poolers.Reads.Judged}; "
+                + $"times that none was left paused: {poolers.Checks}");
         }
 
         show($"files in the archive: {archive.Names.Length}, {archive.Bytes >> 20} MB; refused as "
