@@ -40,7 +40,8 @@ public sealed class PoolerFigureTests : PoolerTest
     [Fact]
     public async Task When_the_host_of_the_primary_is_lost_nobody_hangs()
     {
-        await using var load = new PooledLoad(Clients, await StartAsync());
+        var pooler = await StartAsync();
+        await using var load = new PooledLoad(Clients, pooler);
         List<TimeSpan> waits = [];
         for (int turn = 0; turn < Times; turn++)
         {
@@ -59,6 +60,7 @@ public sealed class PoolerFigureTests : PoolerTest
         }
 
         Tell(waits);
+        Assert.Contains("wait for the successor", File.ReadAllText(pooler.LogFile));
         TimeLimit.Check("median", Share(waits, 0.5), TimeSpan.FromSeconds(1.8));
         TimeLimit.Check("95 %", Share(waits, 0.95), TimeSpan.FromSeconds(2.2));
     }

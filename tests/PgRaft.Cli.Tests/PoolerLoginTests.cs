@@ -149,6 +149,10 @@ public sealed class PoolerLoginTests : PoolerTest
         await site.SqlAsync($"ALTER ROLE {Quoted} PASSWORD 'two'");
         await Poll.UntilAsync("a new password", () => AdmitsAsync(pooler, Name, "two"));
         Assert.False(await AdmitsAsync(pooler, Name, "one"));
+        await site.SqlAsync($"GRANT deputy TO {Quoted}");
+        await Poll.UntilAsync("no member", async () => !await AdmitsAsync(pooler, Name, "two"));
+        await site.SqlAsync($"REVOKE deputy FROM {Quoted}");
+        await Poll.UntilAsync("a member no more", () => AdmitsAsync(pooler, Name, "two"));
         await site.SqlAsync($"ALTER ROLE {Quoted} SUPERUSER");
         await Poll.UntilAsync("no superuser", async () => !await AdmitsAsync(pooler, Name, "two"));
 
