@@ -74,8 +74,7 @@ public sealed class CommitGateTests : ServerTest
         await primary.ExecuteAsync("CREATE TABLE t (i int); CREATE UNLOGGED TABLE u (i int)");
         await primary.ExecuteAsync("INSERT INTO u VALUES (1)");
         var admin = await SessionAsync(primary, ReadAnyway);
-        await using (await Freezer.ProcessesAsync(
-            [.. cluster.Servers.Servers.Skip(1).Select(ReceiverOf)]))
+        await using (await FreezeReceiversAsync(cluster))
         {
             // What has written no WAL waits for no standby.
             await primary.ExecuteAsync("INSERT INTO u VALUES (2)");
@@ -117,8 +116,7 @@ public sealed class CommitGateTests : ServerTest
             "SELECT pgraft_configure_failover('strict', failover_after => '10 min')");
         await primary.ExecuteAsync("CREATE TABLE t (i int PRIMARY KEY)");
         var admin = await SessionAsync(primary, ReadAnyway);
-        await using var frozen = await Freezer.ProcessesAsync(
-            [.. cluster.Servers.Servers.Skip(1).Select(ReceiverOf)]);
+        await using var frozen = await FreezeReceiversAsync(cluster);
         var first = await WaitingCommitAsync(primary, admin);
         var second = FailureAsync(
             primary.ExecuteAsync("INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING"));
@@ -175,16 +173,14 @@ public sealed class CommitGateTests : ServerTest
         var cluster = await ManagedCluster.StartAsync(
             size: 1, configure: s => s.Settings["max_prepared_transactions"] = "5");
         Keep(cluster.Servers);
-
-        // It has its first permit by the second of its looks at the leader.
-        await cluster.Servers[1].WaitForLogAsync("is the primary of epoch 1");
-        await Task.Delay(500, TestContext.Current.CancellationToken);
+        await ReadGateTests.UntilItHasAPermitAsync(cluster.Servers[1]);
+        await cluster.PrimaryAsync();
         return cluster.Servers[1];
     }
 
-    private static int ReceiverOf(TestServer standby) => ServerProcesses
-        .ChildrenOf(standby.Postmaster).Single(pid => File.ReadAllText($"/proc/{pid}/cmdline")
-            .Contains("walreceiver", StringComparison.Ordinal));
+    private static async Task<Freezer> FreezeReceiversAsync(ManagedCluster cluster) =>
+        await Freezer.ProcessesAsync(await Task.WhenAll(cluster.Servers.Servers.Skip(1).Select(
+            standby => ServerProcesses.ChildOfAsync(standby.Postmaster, "walreceiver"))));
 
     private static async Task<string?> FailureAsync(Task statement)
     {

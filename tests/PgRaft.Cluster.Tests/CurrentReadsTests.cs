@@ -93,7 +93,7 @@ public sealed class CurrentReadsTests : ServerTest
         }));
 
         var reader = await OpenAsync(standby, Current, Read, "SET pgraft.request_timeout = 100");
-        int asker = ServerProcesses.AskerOf(standby.Postmaster);
+        int asker = await ServerProcesses.AskerOfAsync(standby.Postmaster);
         await using (await Freezer.ProcessesAsync(asker))
         {
             Assert.Equal("40001 The primary has not answered.", await reader.AskAsync(Read));

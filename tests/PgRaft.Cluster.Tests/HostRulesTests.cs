@@ -97,19 +97,18 @@ public sealed class HostRulesTests : ServerTest
         int[] runtime = [8, 11, 34];
         var cluster = await NewClusterAsync(1, Founding.AddNode);
         var worker = cluster[1].WorkerPid;
-        var threads = Directory.GetDirectories($"/proc/{worker}/task")
-            .Where(path => Path.GetFileName(path) != $"{worker}").ToArray();
+        var threads = ServerProcesses.OfThreads(worker, "SigBlk:")
+            .ToDictionary(thread => thread.Key, thread => Convert.ToUInt64(thread.Value, 16));
+        Assert.True(threads.Remove(worker, out ulong own));
 
         Assert.NotEmpty(threads);
-        foreach (var thread in threads)
+        foreach (var (thread, blocked) in threads)
         {
-            var blocked = BlockedSignals(thread);
             Assert.All(postgres, s => Assert.True(IsIn(blocked, s), $"{s} open in {thread}"));
             Assert.All(runtime, s => Assert.False(IsIn(blocked, s), $"{s} blocked in {thread}"));
         }
 
         // URG wakes a latch through a descriptor, and is blocked by PostgreSQL itself.
-        var own = BlockedSignals($"/proc/{worker}/task/{worker}");
         Assert.All(
             postgres.Except([23]),
             s => Assert.False(IsIn(own, s), $"{s} blocked in the main thread"));
@@ -269,33 +268,15 @@ public sealed class HostRulesTests : ServerTest
 
     private static (int Soft, int Hard) OpenFiles(int pid)
     {
-        var line = File.ReadLines($"/proc/{pid}/limits")
-            .First(l => l.StartsWith("Max open files", StringComparison.Ordinal));
-        var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        string[] words = ServerProcesses.LimitOf(pid, "Max open files");
+        Assert.True(words.Length > 0, $"Process {pid} is gone.");
         return (
-            int.Parse(words[3], CultureInfo.InvariantCulture),
-            int.Parse(words[4], CultureInfo.InvariantCulture));
+            int.Parse(words[0], CultureInfo.InvariantCulture),
+            int.Parse(words[1], CultureInfo.InvariantCulture));
     }
 
     // Empty for a process that has ended, as an autovacuum worker may have.
-    private static string Mapped(int pid)
-    {
-        try
-        {
-            return File.ReadAllText($"/proc/{pid}/maps");
-        }
-        catch (IOException)
-        {
-            return string.Empty;
-        }
-    }
-
-    private static ulong BlockedSignals(string task)
-    {
-        var line = File.ReadLines($"{task}/status")
-            .First(l => l.StartsWith("SigBlk:", StringComparison.Ordinal));
-        return Convert.ToUInt64(line.Split('\t')[1], 16);
-    }
+    private static string Mapped(int pid) => ServerProcesses.MappingsOf(pid);
 
     private static bool IsIn(ulong signals, int signal) => (signals >> (signal - 1) & 1) != 0;
 }

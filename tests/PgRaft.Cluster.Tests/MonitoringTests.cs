@@ -373,7 +373,8 @@ public sealed partial class MonitoringTests : ServerTest, IAsyncLifetime
             using var worker = Process.GetProcessById(server.WorkerPid);
             return new DateTimeOffset(worker.StartTime).ToUnixTimeMilliseconds() / 1000.0;
         }
-        catch (Exception e) when (e is ArgumentException or InvalidOperationException)
+        catch (Exception e) when (e is ArgumentException or InvalidOperationException
+            or System.ComponentModel.Win32Exception)
         {
             return 0;
         }

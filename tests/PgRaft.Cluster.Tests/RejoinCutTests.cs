@@ -1,6 +1,7 @@
 // The postmaster and the program are killed after each file operation of a rewind or a copy
 // (Support/cut_rejoin.c), and the server is only started again. Or the disk loses its power at each
 // flush, and with it all that was not flushed.
+using System.Globalization;
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
@@ -79,8 +80,10 @@ public sealed class RejoinCutTests : ServerTest
     private static async Task CutPowerAsync(LoopDisk disk, bool commitsJournal)
     {
         // Until it is reaped, a new postmaster would take the killed one for running.
-        string killed = File.ReadLines($"{disk.Path}/data/postmaster.pid").First();
-        await Poll.UntilAsync("the postmaster is gone", () => !Directory.Exists($"/proc/{killed}"));
+        int killed = int.Parse(
+            File.ReadLines($"{disk.Path}/data/postmaster.pid").First(),
+            CultureInfo.InvariantCulture);
+        await Poll.UntilAsync("the postmaster is gone", () => !ServerProcesses.Exists(killed));
         if (commitsJournal)
         {
             using var other = File.OpenHandle(

@@ -115,11 +115,8 @@ internal sealed class Preload
     }
 
     /// <summary>Whether a process has the library.</summary>
-    public static async Task<bool> IsInAsync(int pid)
-    {
-        var maps = await File.ReadAllTextAsync($"/proc/{pid}/maps");
-        return maps.Contains(await Library.Value, StringComparison.Ordinal);
-    }
+    public static async Task<bool> IsInAsync(int pid) =>
+        ServerProcesses.MappingsOf(pid).Contains(await Library.Value, StringComparison.Ordinal);
 
     private static long NowNs()
     {

@@ -18,6 +18,7 @@ internal static class ServerProcesses
     private const double TicksPerSecond = 100;
     private const int SignalQuit = 3;
     private const int SignalStop = 19;
+    private const string AskerTitle = "pgraft current reads";
 
     /// <summary>
     /// Whether there is such a process. One that has ended but has not been waited for counts: a
@@ -98,33 +99,81 @@ internal static class ServerProcesses
         return ChildrenOf(postmaster).FirstOrDefault(IsWorker);
     }
 
-    /// <summary>The pid of the worker that asks for current reads; there must be one.</summary>
-    public static int AskerOf(int postmaster) => ChildrenOf(postmaster).Single(IsAsker);
+    /// <summary>The pid of the worker that asks for current reads, once there is one.</summary>
+    public static Task<int> AskerOfAsync(int postmaster) => ChildOfAsync(postmaster, AskerTitle);
 
-    private static bool IsWorker(int pid) => HasInTitle(pid, "pgraft") && !IsAsker(pid);
+    /// <summary>Waits until exactly one child has a text in its title, and returns it.</summary>
+    public static async Task<int> ChildOfAsync(int postmaster, string title)
+    {
+        int[] found = await Poll.UntilAsync<int[]>(
+            $"one child of process {postmaster} is the {title}",
+            () => Task.FromResult<int[]>(
+                [.. ChildrenOf(postmaster).Where(pid => HasInTitle(pid, title))]),
+            pids => pids is [_]);
+        return found[0];
+    }
 
-    private static bool IsAsker(int pid) => HasInTitle(pid, "pgraft current reads");
+    /// <summary>A process's arguments or title; empty if the process is gone.</summary>
+    public static string TitleOf(int pid) => ReadOrNull($"/proc/{pid}/cmdline") ?? "";
+
+    /// <summary>What a process has mapped; empty if the process is gone.</summary>
+    public static string MappingsOf(int pid) => ReadOrNull($"/proc/{pid}/maps") ?? "";
+
+    /// <summary>The words after the name of one of a process's limits; none if the process is gone.
+    /// </summary>
+    public static string[] LimitOf(int pid, string name) => WordsAfter(name, $"/proc/{pid}/limits");
+
+    /// <summary>A field of the status of each thread of a process, by the thread's id. Threads that
+    /// are gone are left out.</summary>
+    public static Dictionary<int, string> OfThreads(int pid, string field)
+    {
+        string[] threads;
+        try
+        {
+            threads = Directory.GetDirectories($"/proc/{pid}/task");
+        }
+        catch (IOException)
+        {
+            return [];
+        }
+
+        return threads.Select(path => (Path: path, Words: WordsAfter(field, $"{path}/status")))
+            .Where(thread => thread.Words.Length > 0)
+            .ToDictionary(
+                thread => int.Parse(Path.GetFileName(thread.Path), CultureInfo.InvariantCulture),
+                thread => thread.Words[0]);
+    }
+
+    private static bool IsWorker(int pid) => TitleOf(pid) is var title
+        && title.Contains("pgraft", StringComparison.Ordinal)
+        && !title.Contains(AskerTitle, StringComparison.Ordinal);
 
     private static bool HasInTitle(int pid, string text) =>
-        (ReadOrNull($"/proc/{pid}/cmdline") ?? "").Contains(text, StringComparison.Ordinal);
+        TitleOf(pid).Contains(text, StringComparison.Ordinal);
 
-    public static long ResidentBytes(int pid) => MemoryBytes(pid, "VmRSS:");
+    /// <summary>The resident memory of a process, or null if it has ended.</summary>
+    public static long? TryResidentBytes(int pid) => MemoryBytes(pid, "VmRSS:");
 
-    public static long AddressSpaceBytes(int pid) => MemoryBytes(pid, "VmSize:");
+    public static long ResidentBytes(int pid) => TryResidentBytes(pid) ?? throw Gone(pid);
 
-    private static long MemoryBytes(int pid, string field)
-    {
-        var line = File.ReadLines($"/proc/{pid}/status")
-            .First(l => l.StartsWith(field, StringComparison.Ordinal));
-        var kilobytes = line.Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries)[1];
-        return long.Parse(kilobytes, CultureInfo.InvariantCulture) * 1024;
-    }
+    public static long AddressSpaceBytes(int pid) => MemoryBytes(pid, "VmSize:") ?? throw Gone(pid);
+
+    private static long? MemoryBytes(int pid, string field) =>
+        WordsAfter(field, $"/proc/{pid}/status") is [var kilobytes, ..]
+            ? long.Parse(kilobytes, CultureInfo.InvariantCulture) * 1024
+            : null;
+
+    private static string[] WordsAfter(string name, string path) =>
+        ReadOrNull(path)?.Split('\n')
+            .FirstOrDefault(line => line.StartsWith(name, StringComparison.Ordinal))?[name.Length..]
+            .Split([' ', '\t'], StringSplitOptions.RemoveEmptyEntries) ?? [];
+
+    private static InvalidOperationException Gone(int pid) => new($"Process {pid} is gone.");
 
     /// <summary>Processor time used by a process so far, in seconds.</summary>
     public static double ProcessorSeconds(int pid)
     {
-        var fields = Statistics(pid)
-            ?? throw new InvalidOperationException($"Process {pid} is gone.");
+        var fields = Statistics(pid) ?? throw Gone(pid);
         var user = double.Parse(fields[UserTicksField], CultureInfo.InvariantCulture);
         var system = double.Parse(fields[SystemTicksField], CultureInfo.InvariantCulture);
         return (user + system) / TicksPerSecond;

@@ -64,23 +64,14 @@ internal sealed class Freezer : IAsyncDisposable
 
     private static Task<CommandResult> SignalAsync(string signal, int[] pids)
     {
+        // A worker that is absent has the pid 0, which would be this process and all of its group.
+        Assert.DoesNotContain(0, pids);
         return Command.TryRunAsync(
             "kill", [signal, .. pids.Select(p => p.ToString(CultureInfo.InvariantCulture))]);
     }
 
     // Every thread, because they stop one after the other. A backend that had just ended is a
     // zombie until its postmaster goes on.
-    private static bool IsStopped(int pid)
-    {
-        try
-        {
-            return Directory.EnumerateDirectories($"/proc/{pid}/task")
-                .All(task => File.ReadLines($"{task}/status")
-                    .Any(line => line is ['S', 't', 'a', 't', 'e', ':', '\t', 'T' or 'Z', ..]));
-        }
-        catch (IOException)
-        {
-            return true;
-        }
-    }
+    private static bool IsStopped(int pid) =>
+        ServerProcesses.OfThreads(pid, "State:").Values.All(state => state is "T" or "Z");
 }

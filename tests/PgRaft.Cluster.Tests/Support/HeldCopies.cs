@@ -29,7 +29,7 @@ internal sealed class HeldCopies(string checkpointer) : IAsyncDisposable
                 .FirstOrDefault("-1");
             return ServerProcesses.ChildrenOf(int.Parse(postmaster, CultureInfo.InvariantCulture))
                 .SelectMany(ServerProcesses.ChildrenOf)
-                .FirstOrDefault(pid => File.ReadAllText($"/proc/{pid}/comm") == "pg_basebackup\n");
+                .FirstOrDefault(pid => ServerProcesses.NameOf(pid) == "pg_basebackup");
         }
         catch (IOException)
         {

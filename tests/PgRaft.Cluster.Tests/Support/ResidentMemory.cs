@@ -56,11 +56,8 @@ internal sealed class ResidentMemory : IAsyncDisposable
         {
             for (var i = 0; i < _processes.Length; i++)
             {
-                if (ServerProcesses.Exists(_processes[i].Pid))
-                {
-                    _largest[i] = Math.Max(
-                        _largest[i], ServerProcesses.ResidentBytes(_processes[i].Pid));
-                }
+                _largest[i] = Math.Max(
+                    _largest[i], ServerProcesses.TryResidentBytes(_processes[i].Pid) ?? 0);
             }
 
             await Task.Delay(Interval);

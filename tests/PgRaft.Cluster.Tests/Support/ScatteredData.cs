@@ -102,7 +102,7 @@ internal static class ScatteredData
     /// <param name="program">The process that copies.</param>
     public static async Task CheckSecretsAreHiddenAsync(TestServer server, int program)
     {
-        string arguments = await File.ReadAllTextAsync($"/proc/{program}/cmdline");
+        string arguments = ServerProcesses.TitleOf(program);
         string log = server.Log();
         Assert.Contains("follower", arguments, StringComparison.Ordinal);
         Assert.DoesNotContain(Secret, arguments, StringComparison.Ordinal);
