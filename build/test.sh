@@ -22,8 +22,10 @@
 
 readonly CONFIGURATION=Release
 
-# Analyzers double the time of a build.  The tier `verify` runs them.
+# Analyzers double the time of a build.  The tier `verify` runs them in a build of its own, unless
+# PGRAFT_ANALYZE=1 has had them run in the build of the tests, which is less work in all.
 export RunAnalyzers=false
+unset PGRAFT_IS_ANALYZED
 
 # A test is named when it has run for so long.  If it hangs, its tier ends after limit_of_tier.
 readonly SLOW_TEST_SECONDS=300
@@ -113,6 +115,21 @@ prepare_tier()
     esac
 }
 
+# project, whether with analyzers
+build_project()
+{
+    RunAnalyzers=$2 DOTNET_TieredPGO=0 dotnet build "$PGRAFT_ROOT/$1" -c "$CONFIGURATION" --nologo -v quiet \
+        >"$RESULTS/building.log" 2>&1
+}
+
+# What was last compiled without them is compiled again.  If they find something, the tests are built
+# and run all the same, and the tier `verify` tells it.
+build_with_analyzers()
+{
+    [ -n "${PGRAFT_ANALYZE:-}" ] && [ "$1" = PgRaft.sln ] && build_project "$1" true || return
+    export PGRAFT_IS_ANALYZED=yes
+}
+
 # All together build in a third of the time, and no project is built while another lane builds.
 build_tests()
 {
@@ -128,8 +145,8 @@ build_tests()
     [ ${#projects[@]} -le 2 ] || projects=(PgRaft.sln) is_solution_built=yes
     for project in ${projects[@]+"${projects[@]}"}; do
         say "== building $project"
-        DOTNET_TieredPGO=0 dotnet build "$PGRAFT_ROOT/$project" -c "$CONFIGURATION" --nologo -v quiet \
-            >"$RESULTS/building.log" 2>&1 || { cat "$RESULTS/building.log" >&2 && return 1; }
+        build_with_analyzers "$project" || build_project "$project" false ||
+            { cat "$RESULTS/building.log" >&2 && return 1; }
     done
     say "== built: $SECONDS s"
 }
@@ -199,9 +216,6 @@ run_project()
     local tier=$1 project=$2 status=0 name
     local -a options
     mapfile -t options < <(options_of_tier "$tier")
-
-    # Profiles for the compiler and threads that spin cost more than they save in so short a run.
-    [ "$set_of_tests" = long ] || export DOTNET_TieredPGO=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
     run_limited "$tier" "$PGRAFT_ROOT/tests/$project/bin/$CONFIGURATION/net10.0/$project" -noLogo -noColor \
         -reporter verbose -longRunning "$SLOW_TEST_SECONDS" \
         "${options[@]}" ${filters[@]+"${filters[@]}"} -result-xml "$RESULTS/$tier.xml" |
@@ -370,6 +384,10 @@ main()
     parse_options "$@"
     choose_tests
     [ "$set_of_tests" = long ] || export PGRAFT_TIME_LIMITS=${PGRAFT_TIME_LIMITS:-off}
+
+    # Profiles for the compiler and threads that spin cost more than they save in so short a run, of a
+    # test or of a build.
+    [ "$set_of_tests" = long ] || export DOTNET_TieredPGO=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
     forget_results "${tiers[@]}"
     choose_stage
     make_scratch

@@ -292,9 +292,11 @@ check_test_lists()
     return "$bad"
 }
 
-# Builds for tests leave them out.  Layout and names are among what they check (.editorconfig).
+# Builds for tests leave them out, unless build/test.sh says otherwise.  Layout and names are among what
+# they check (.editorconfig).
 check_analyzers()
 {
+    [ -z "${PGRAFT_IS_ANALYZED:-}" ] || return 0
     RunAnalyzers=true DOTNET_TieredPGO=0 dotnet build PgRaft.sln -c Release --nologo -v quiet \
         --artifacts-path "$PGRAFT_ROOT/artifacts/analyzed"
 }

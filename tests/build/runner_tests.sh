@@ -53,3 +53,19 @@ test_every_way_to_install_is_tested_either_with_each_change_or_before_a_release(
     succeed tree/build/test.sh --tier packages
     [ "$(xargs <ways)" = '[package rpm] [clone archive] []' ] || fail "ran: $(cat ways)"
 }
+
+# The three test programs are not there; what matters is how they are built, and what `verify` is told.
+test_verify_leaves_the_analyzers_out_only_if_they_have_passed_in_the_build_of_the_tests()
+{
+    local -a run=(env "PATH=$PWD/bin:$PATH" PGRAFT_IS_ANALYZED=stale)
+    local -a tiers=(--tier a --tier b --tier c --tier verify)
+    runner_tree
+    mkdir -p tree/tests/PgRaft.{A,B,C}.Tests
+    stand_in bin/dotnet "echo \$RunAnalyzers >>'$PWD/events'; [ \$RunAnalyzers = false ] || [ ! -e '$PWD/finding' ]"
+    stand_in tree/build/verify.sh "echo \"[\$PGRAFT_IS_ANALYZED]\" >>'$PWD/events'"
+    "${run[@]}" PGRAFT_ANALYZE= tree/build/test.sh "${tiers[@]}" >/dev/null 2>&1 || :
+    "${run[@]}" PGRAFT_ANALYZE=1 tree/build/test.sh "${tiers[@]}" >/dev/null 2>&1 || :
+    touch finding
+    "${run[@]}" PGRAFT_ANALYZE=1 tree/build/test.sh "${tiers[@]}" >/dev/null 2>&1 || :
+    [ "$(xargs <events)" = 'false [] true [yes] true false []' ] || fail "ran: $(xargs <events)"
+}
