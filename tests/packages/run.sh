@@ -89,7 +89,8 @@ install_from_tree()
 
 test_package()
 {
-    make -s -C "$PGRAFT_ROOT" deb PG_SUPPORTED_VERSIONS="$MAJOR"
+    # Nobody downloads this one.
+    DPKG_DEB_COMPRESSOR_LEVEL=0 make -s -C "$PGRAFT_ROOT" deb PG_SUPPORTED_VERSIONS="$MAJOR"
     mkdir package
     cp "$PGRAFT_ROOT/artifacts/deb/postgresql-$MAJOR-pgraft"_*.deb package/
     run_members package

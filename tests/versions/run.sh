@@ -72,7 +72,9 @@ stage_version()
 {
     PG_CONFIG=$("$PGRAFT_ROOT/build/postgres.sh" "$1") || return
     export PG_CONFIG PGRAFT_STAGE=$PGRAFT_STAGE-versions/$1
-    PGRAFT_BINDIR=$("$PGRAFT_ROOT/build/stage.sh") || return
+
+    # The same code and the same warnings; symbols for a debugger would only take time.
+    PGRAFT_BINDIR=$(COPT=${COPT:--g0} "$PGRAFT_ROOT/build/stage.sh") || return
     export PGRAFT_BINDIR
     printf 'staged: %s\n' "$PGRAFT_BINDIR"
 }
