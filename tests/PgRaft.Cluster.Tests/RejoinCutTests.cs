@@ -158,23 +158,10 @@ public sealed class RejoinCutTests : ServerTest
             ScatteredData.WalOf(standby), "archive_status", SearchOption.AllDirectories));
     }
 
-    // A directory with a pg_ctl that starts its server with the library.
-    private static async Task<string> CuttingAsync(string seen, int oneIn, string more = "")
+    private static Task<string> CuttingAsync(string seen, int oneIn, string more = "")
     {
-        string directory = await TestRun.NewDirectoryAsync("cut");
         string seed = Environment.GetEnvironmentVariable("PGRAFT_CUT_SEED") ?? "1";
-        await Command.RunAsync(
-            "gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", $"{directory}/cut.so",
-            $"{TestRun.Top}/tests/PgRaft.Cluster.Tests/Support/cut_rejoin.c", "-ldl");
-        await File.WriteAllTextAsync(
-            $"{directory}/pg_ctl",
-            $"""
-            #!/bin/sh
-            export CUT_SEEN='{seen}' CUT_ONE_IN={oneIn} CUT_SEED={seed} {more}
-            LD_PRELOAD='{directory}/cut.so' exec '{TestRun.BinDirectory}/pg_ctl' "$@"
-
-            """);
-        await Command.RunAsync("chmod", "a+rx", $"{directory}/pg_ctl");
-        return directory;
+        return Cutting.BinDirectoryAsync(
+            "cut_rejoin", $"CUT_SEEN='{seen}' CUT_ONE_IN={oneIn} CUT_SEED={seed} {more}");
     }
 }

@@ -1,6 +1,7 @@
 // A server loses its power before and after each flush that a restart for new settings makes
 // (Support/cut_restart.c). It is only started again, and the commands are given once more.
 using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
@@ -30,13 +31,14 @@ public sealed class RestartCutTests : ServerTest
         string control = await TestRun.NewDirectoryAsync("control");
         await server.StopAsync();
         await disk.FlushAsync();
-        server.BinDirectory = await CuttingAsync(control);
+        server.BinDirectory = await Cutting.BinDirectoryAsync(
+            "cut_restart", $"CUT_DIRECTORY='{control}'");
         await server.StartAsync();
 
         List<string> cuts = [];
         while (true)
         {
-            await MakePrimaryAsync(cluster, primary);
+            await cluster.MakePrimaryAsync(cluster.Servers[primary], Patience);
             if (await ChangeAsync(cluster, disk, control, cuts.Count + 1) is not { } cut)
             {
                 break;
@@ -51,20 +53,6 @@ public sealed class RestartCutTests : ServerTest
         Assert.Contains("after the content of settings.before.tmp\n", cuts);
         Assert.Contains("after the name of postgresql.auto.conf\n", cuts);
     }
-
-    private static Task MakePrimaryAsync(ManagedCluster cluster, int id) => Poll.UntilAsync(
-        $"node {id} is the primary",
-        async () =>
-        {
-            var primary = await cluster.SettledAsync(Patience);
-            if (primary.NodeId != id)
-            {
-                await primary.ExecuteAsync($"SELECT pgraft_switchover({id})");
-            }
-
-            return primary.NodeId == id;
-        },
-        Patience);
 
     // Returns where the power has failed, or null if a restart has fewer moments than that.
     private static async Task<string?> ChangeAsync(
@@ -116,23 +104,4 @@ public sealed class RestartCutTests : ServerTest
         File.Exists($"{control}/reached") && File.ReadAllText($"{control}/reached") is [_, ..] cut
             ? cut
             : null;
-
-    // A directory with a pg_ctl that starts its server with the library.
-    private static async Task<string> CuttingAsync(string control)
-    {
-        string directory = await TestRun.NewDirectoryAsync("cut");
-        await Command.RunAsync(
-            "gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", $"{directory}/cut.so",
-            $"{TestRun.Top}/tests/PgRaft.Cluster.Tests/Support/cut_restart.c", "-ldl");
-        await File.WriteAllTextAsync(
-            $"{directory}/pg_ctl",
-            $"""
-            #!/bin/sh
-            export CUT_DIRECTORY='{control}'
-            LD_PRELOAD='{directory}/cut.so' exec '{TestRun.BinDirectory}/pg_ctl' "$@"
-
-            """);
-        await Command.RunAsync("chmod", "a+rx", $"{directory}/pg_ctl");
-        return directory;
-    }
 }

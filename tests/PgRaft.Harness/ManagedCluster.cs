@@ -172,6 +172,23 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             state => !state.StartsWith("running", StringComparison.Ordinal), deadline);
     }
 
+    /// <summary>Makes a server the primary, by a switchover; returns when all follow it.</summary>
+    public async Task MakePrimaryAsync(TestServer server, TimeSpan deadline)
+    {
+        await Poll.UntilAsync($"node {server.NodeId} is the primary", IsPrimaryAsync, deadline);
+
+        async Task<bool> IsPrimaryAsync()
+        {
+            var primary = await SettledAsync(deadline);
+            if (primary != server)
+            {
+                await server.ScalarAsync<bool>("SELECT pgraft_switchover($1)", server.NodeId);
+            }
+
+            return primary == server;
+        }
+    }
+
     /// <summary>Keeps the servers' whole logs.</summary>
     public void SaveLogs(string directory)
     {

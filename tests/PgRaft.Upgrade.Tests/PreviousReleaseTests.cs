@@ -33,7 +33,7 @@ public sealed class PreviousReleaseTests : ServerTest
         await FailOverAsync(cluster, load, primary: third, leader: first);
         await UpgradeAsync(cluster, load, second);
         await FailOverAsync(cluster, load, primary: first, leader: second);
-        await MakePrimaryAsync(cluster, first);
+        await cluster.MakePrimaryAsync(first, Patience);
         await SetAsync(cluster, third, leader: second, "in force");
         await UpgradeAsync(cluster, load, first);
 
@@ -61,27 +61,10 @@ public sealed class PreviousReleaseTests : ServerTest
         Assert.Equal(Releases.NowVersion, await VersionAsync(server));
     }
 
-    private static async Task MakePrimaryAsync(ManagedCluster cluster, TestServer server)
-    {
-        await Poll.UntilAsync(
-            $"node {server.NodeId} is the primary",
-            async () =>
-            {
-                var primary = await cluster.SettledAsync(Patience);
-                if (primary != server)
-                {
-                    await server.ScalarAsync<bool>("SELECT pgraft_switchover($1)", server.NodeId);
-                }
-
-                return primary == server;
-            },
-            Patience);
-    }
-
     private static async Task FailOverAsync(
         ManagedCluster cluster, InsertLoad load, TestServer primary, TestServer leader)
     {
-        await MakePrimaryAsync(cluster, primary);
+        await cluster.MakePrimaryAsync(primary, Patience);
         await cluster.MakeLeaderAsync(leader);
         await load.GoesOnAsync();
         string before = leader.Log();
