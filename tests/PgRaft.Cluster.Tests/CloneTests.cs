@@ -210,7 +210,9 @@ public sealed class CloneTests : ServerTest
         var standby = cluster.Servers[2];
         await ForbidWritingAsync(standby, "pg_serial");
         await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
-        await standby.WaitForLogAsync("could not rename .pg_serial");
+
+        // If the primary's permit ends before it gets that far, it starts and tries again.
+        await standby.WaitForLogAsync("could not rename .pg_serial", TimeSpan.FromMinutes(2));
         await standby.KillAsync();
         await Command.RunAsync("chmod", "u+w", Path.Combine(standby.DataDirectory, "pg_serial"));
         await Poll.UntilAsync(

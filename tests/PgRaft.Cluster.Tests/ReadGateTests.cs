@@ -78,7 +78,7 @@ public sealed class ReadGateTests : ServerTest
     // Until its first permit it needs none, and does not take part.
     internal static Task UntilItHasAPermitAsync(TestServer server) => Poll.UntilAsync(
         "it is the managed primary", () => server.ScalarAsync<bool>(
-            "SELECT current_setting('pgraft.role') <> ''"));
+            "SELECT current_setting('pgraft.role') <> '' AND takes_writes FROM pgraft.database"));
 
     private static async Task AssertWhoGetsInAsync(TestServer old)
     {

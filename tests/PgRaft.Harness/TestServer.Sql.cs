@@ -104,10 +104,11 @@ public sealed partial class TestServer
             "another worker", () => WorkerPid is var pid && pid != 0 && pid != old);
     }
 
-    public Task WaitForLogAsync(string pattern)
+    public Task WaitForLogAsync(string pattern, TimeSpan? deadline = null)
     {
         return Poll.UntilAsync(
             $"log of node {NodeId} says /{pattern}/",
-            () => System.Text.RegularExpressions.Regex.IsMatch(Log(), pattern));
+            () => System.Text.RegularExpressions.Regex.IsMatch(Log(), pattern),
+            deadline);
     }
 }
