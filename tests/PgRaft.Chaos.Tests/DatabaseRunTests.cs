@@ -14,6 +14,13 @@ public sealed class DatabaseRunTests
     private const string OfMembers =
         "one-way-cut,slow-replication,transfer,replace-member,flip-log";
 
+    // Beside other tests, clients commit some hundred times a second. They go at full speed in the
+    // runs before a release, and in those of `make chaos`.
+    public DatabaseRunTests() => Harness.InsertLoad.RestsBetweenFaults =
+        Harness.TestRun.SharesMachine
+        && TestContext.Current.Test?.Traits.GetValueOrDefault("Category")?.Contains("release")
+            != true;
+
     [Theory]
     [InlineData("sync", "1", OfServers)]
     [InlineData("async", "10", OfServers, Traits = ["Category", "release"])]

@@ -18,6 +18,10 @@ internal static class Poll
     private const double MostRestMs = 100;
     private const double RestPerQuestion = 5;
 
+    // What has not happened for long is asked for less often, unless its time is measured.
+    private const double MostLateRestMs = 300;
+    private const double WaitPerRest = 8;
+
     /// <summary>
     /// Asks until <paramref name="done"/> accepts the answer, and returns it. A server that
     /// cannot be reached or reports an error has not answered yet.
@@ -53,7 +57,10 @@ internal static class Poll
             }
 
             var restMs = (clock.Elapsed - asked).TotalMilliseconds * RestPerQuestion;
-            await Task.Delay((int)Math.Clamp(restMs, LeastRestMs, MostRestMs));
+            var mostMs = TestRun.SharesMachine
+                ? Math.Clamp(asked.TotalMilliseconds / WaitPerRest, MostRestMs, MostLateRestMs)
+                : MostRestMs;
+            await Task.Delay((int)Math.Clamp(restMs, LeastRestMs, mostMs));
         }
     }
 

@@ -34,6 +34,10 @@ public sealed class TestRun : IDisposable
     /// <summary>The run's own directory, which the server's user may enter but not list.</summary>
     public static string Directory => LazyDirectory.Value;
 
+    /// <summary>Whether other tests may run beside these, so that no time is measured.</summary>
+    public static bool SharesMachine { get; } =
+        Environment.GetEnvironmentVariable("PGRAFT_TIME_LIMITS") == "off";
+
     public static bool IsRoot => Environment.UserName == "root";
 
     /// <summary>The user that runs PostgreSQL, which refuses to run as root.</summary>

@@ -11,11 +11,16 @@ namespace PgRaft.Harness;
 
 internal sealed class WriteLoad : Load
 {
+    private const int RestMs = 10;
+    private const int FullSpeedMs = 500;
+
     private static int _loads;
 
     private readonly ConcurrentQueue<Put> _acknowledged = new();
     private readonly string _prefix = $"load{Interlocked.Increment(ref _loads)}/";
     private readonly int _keysPerWriter;
+    private volatile bool _rests;
+    private long _fullSpeedUntilMs;
 
     /// <summary>Starts the writers.</summary>
     /// <param name="servers">Whom they call.</param>
@@ -34,7 +39,9 @@ internal sealed class WriteLoad : Load
 
     public int Acknowledged => _acknowledged.Count;
 
-    /// <summary>Starts the writers and returns when some puts have been acknowledged.</summary>
+    /// <summary>Starts the writers and returns when some puts have been acknowledged. Beside other
+    /// tests they go at full speed only during <see cref="GoesOnAsync"/> and just after it, when
+    /// tests inject their faults.</summary>
     public static async Task<WriteLoad> StartAsync(
         IEnumerable<TestServer> servers, int writersPerServer = 3, int atLeast = 100)
     {
@@ -42,6 +49,7 @@ internal sealed class WriteLoad : Load
         try
         {
             await load.GoesOnAsync(atLeast);
+            load._rests = TestRun.SharesMachine;
             return load;
         }
         catch (TimeoutException)
@@ -57,7 +65,14 @@ internal sealed class WriteLoad : Load
         int target = Acknowledged + puts;
         try
         {
-            await Poll.UntilAsync($"{puts} more puts", () => Acknowledged >= target, deadline);
+            await Poll.UntilAsync(
+                $"{puts} more puts",
+                () =>
+                {
+                    Volatile.Write(ref _fullSpeedUntilMs, Environment.TickCount64 + FullSpeedMs);
+                    return Acknowledged >= target;
+                },
+                deadline);
         }
         catch (TimeoutException e)
         {
@@ -109,6 +124,11 @@ internal sealed class WriteLoad : Load
         }
 
         _acknowledged.Enqueue(new Put(key, client.Server.NodeId, sent, Stopwatch.GetTimestamp()));
+        if (_rests && Environment.TickCount64 > Volatile.Read(ref _fullSpeedUntilMs))
+        {
+            // The pace of the load; nothing is waited for.
+            await Task.Delay(RestMs);
+        }
     }
 
     private static string ValueOf(string key) => $"value of {key}";
