@@ -4,6 +4,7 @@ using PgRaft.Cluster.Tests.Harness;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Segments", "default")]
 public sealed class AbandonedTimelineTests : ServerTest
 {
     // The lost primary had more WAL than the next one, or less than the standby.

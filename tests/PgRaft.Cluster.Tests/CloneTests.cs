@@ -69,6 +69,7 @@ public sealed class CloneTests : ServerTest
     [InlineData("SELECT pg_drop_replication_slot('pgraft_3')")]
     [InlineData("ALTER SYSTEM SET max_slot_wal_keep_size = '64MB'")]
     [Trait("Category", "slow")]
+    [Trait("Segments", "default")]
     public async Task A_standby_whose_WAL_is_gone_is_copied_anew(string cause)
     {
         var cluster = await ManagedCluster.StartAsync(

@@ -60,6 +60,7 @@ public sealed class PrimaryProblemTests : ServerTest
     }
 
     [Fact]
+    [Trait("Segments", "default")]
     public async Task A_primary_whose_disk_is_nearly_full_hands_over()
     {
         await using var disk = await SmallDisks.MountAsync(SmallDisks.Large);
@@ -72,6 +73,7 @@ public sealed class PrimaryProblemTests : ServerTest
 
     // Faster than anybody looks.
     [Fact]
+    [Trait("Segments", "default")]
     public async Task A_primary_whose_disk_is_full_is_replaced_and_joins_when_it_has_room()
     {
         await using var disk = await SmallDisks.MountAsync(SmallDisks.Large);

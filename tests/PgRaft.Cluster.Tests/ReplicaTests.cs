@@ -88,6 +88,7 @@ public sealed class ReplicaTests : ServerTest
     }
 
     [Fact]
+    [Trait("Segments", "default")]
     public async Task The_slot_of_one_that_is_down_is_given_up()
     {
         var cluster = await ManagedCluster.StartAsync(1, s =>

@@ -4,6 +4,7 @@ using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Segments", "default")]
 public sealed class RestoredDataTests : ServerTest
 {
     private const string Lacks = "this server's data lacks WAL that it had before";

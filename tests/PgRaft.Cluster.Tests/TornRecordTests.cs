@@ -5,6 +5,7 @@ using PgRaft.Cluster.Tests.Harness;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Segments", "default")]
 public sealed class TornRecordTests : ServerTest
 {
     private const int PageBytes = 8192;

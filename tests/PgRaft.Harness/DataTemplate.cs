@@ -16,16 +16,21 @@ internal static class DataTemplate
 
         """;
 
-    private static readonly Lazy<Task<string>> Template = new(MakeAsync);
+    private static readonly Lazy<Task<string>> Usual = new(() => MakeAsync(isSmall: false));
+    private static readonly Lazy<Task<string>> Small = new(() => MakeAsync(isSmall: true));
+
+    /// <summary>Whether the test that runs gets segments of WAL of 4 MB instead of 16. A segment is
+    /// filled with zeros, sent, archived and copied whole, however little is in it.</summary>
+    public static Func<bool> HasSmallSegments { get; set; } = () => false;
 
     /// <summary>Makes a data directory; what holds it must be there.</summary>
     public static async Task CopyToAsync(string dataDirectory)
     {
-        await Command.RunAsync(
-            "cp", "-a", "--reflink=auto", await Template.Value, dataDirectory);
+        string template = await (HasSmallSegments() ? Small : Usual).Value;
+        await Command.RunAsync("cp", "-a", "--reflink=auto", template, dataDirectory);
     }
 
-    private static async Task<string> MakeAsync()
+    private static async Task<string> MakeAsync(bool isSmall)
     {
         var directory = await TestRun.NewDirectoryAsync("template");
         var path = Path.Combine(directory, "data");
@@ -37,6 +42,10 @@ internal static class DataTemplate
         await Command.RunPostgresAsync(
             "/bin/sh", "-c", "exec \"$0\" --single -F -D \"$1\" postgres <\"$2\"",
             Path.Combine(TestRun.BinDirectory, "postgres"), path, commands);
+        if (isSmall)
+        {
+            await Command.RunPostgresAsync("pg_resetwal", "--wal-segsize=4", "-D", path);
+        }
 
         // Most of the first piece of WAL is empty, and copied as a hole.
         foreach (var wal in Directory.EnumerateFiles(Path.Combine(path, "pg_wal")))

@@ -1,8 +1,9 @@
 // The program's layout for test servers, without the cost of "pgraft init" and "pgraft join" for
 // each cluster, which is several seconds of processor time.
 //
-// The real "pgraft init" runs once a process. A server gets what it has made: the data with its
-// roles, pgraft.conf, the block of pg_hba.conf, and the secrets and the certificate in DIR.pgraft.
+// The real "pgraft init" runs once for each DataTemplate. A server gets what it has made: the data
+// with its roles, pgraft.conf, the block of pg_hba.conf, and the secrets and the certificate in
+// DIR.pgraft.
 // It lacks the program's record of the set-up, so "reinit" and "undo" need a cluster of
 // ManagedCluster.InitAsync. So do servers with addresses of their own: the certificate is for the
 // loopback address.
@@ -22,7 +23,7 @@ internal static class ProgramLayout
         rm -rf pg_replslot/*
         find . -maxdepth 1 -name 'pgraft*' ! -name pgraft.conf -delete
         sed -i "s,^include_if_exists '../test.conf',include 'test.conf'," postgresql.conf
-        fallocate --dig-holes pg_wal/000000010000000000000001
+        for segment in pg_wal/0*; do fallocate --dig-holes "$segment"; done
         """;
 
     // Copies the certificates and secrets of the member's directory $0 to the new one $1.
@@ -33,7 +34,11 @@ internal static class ProgramLayout
         cp -p secret pgpass *.crt *.key "$1"
         """;
 
-    private static readonly Lazy<Task<TestServer>> Model = new(MakeModelAsync);
+    private static readonly Lazy<Task<TestServer>> Usual = new(MakeModelAsync);
+    private static readonly Lazy<Task<TestServer>> Small = new(MakeModelAsync);
+
+    // Each is made from the template of the test that needs it first.
+    private static Lazy<Task<TestServer>> Model => DataTemplate.HasSmallSegments() ? Small : Usual;
 
     /// <summary>Makes a server with the data that "pgraft init" leaves; it is not started.
     /// </summary>

@@ -16,7 +16,8 @@ internal static class Standby
         await Command.RunPostgresAsync(
             "pg_basebackup",
             [
-                "-d", ConnectionTo(primary), "-D", standby.DataDirectory, "-c", "fast",
+                "-d", $"{ConnectionTo(primary)} sslmode=disable", "-D", standby.DataDirectory,
+                "-c", "fast", .. place?.Volume is null ? (string[])["--no-sync"] : [],
                 .. options?.Invoke(standby) ?? [],
             ]);
         await FollowAsync(standby, primary);
