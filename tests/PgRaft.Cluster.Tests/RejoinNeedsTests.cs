@@ -42,9 +42,10 @@ public sealed class RejoinNeedsTests : ServerTest
     [Fact]
     public async Task A_server_that_cannot_become_a_standby_says_why()
     {
+        // Node 3 may get a last record that node 2 lacks. It is then rewound, and goes first.
         var cluster = await ManagedCluster.StartAsync(configure: s =>
         {
-            s.Settings["restart_after_crash"] = "off";
+            s.Settings["restart_after_crash"] = s.NodeId == 1 ? "off" : "on";
             s.Settings["log_min_messages"] = "warning";
         });
         Keep(cluster.Servers);
@@ -52,7 +53,7 @@ public sealed class RejoinNeedsTests : ServerTest
 
         await next.ExecuteAsync("SELECT pgraft_switchover(2)");
 
-        await old.WaitForLogAsync(@"\[2064\].*restart_after_crash is off");
+        await old.WaitForLogAsync(@"\[2064\].*restart_after_crash is off", TimeSpan.FromMinutes(1));
         await Poll.UntilAsync(
             "the cluster shows the reason",
             () => next.ScalarAsync<bool>(
