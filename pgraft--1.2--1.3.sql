@@ -147,6 +147,12 @@ COMMENT ON FUNCTION pgraft.get_logins() IS 'this server''s login rules and setti
 REVOKE ALL ON FUNCTION pgraft.get_logins() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgraft.get_logins() TO pgraft_admin;
 
+CREATE FUNCTION pgraft.inspect_host() RETURNS boolean
+	AS 'MODULE_PATHNAME', 'pgraft_inspect_host' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft.inspect_host() IS 'finds out now what the databases need and this host lacks';
+REVOKE ALL ON FUNCTION pgraft.inspect_host() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.inspect_host() TO pgraft_admin;
+
 -- Login rules for the whole cluster.  Changes need a superuser, whatever is granted.
 
 CREATE FUNCTION pgraft.change_login_rules(action text, hba text, ident text, before integer) RETURNS boolean

@@ -477,7 +477,8 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_CHANGE_LOGIN_RULES = 60,
 	PGRAFT_REQ_SET_LOGIN_RULES = 61,	/* from one member to the leader */
 	PGRAFT_REQ_LOGIN_RULES = 62,
-	PGRAFT_REQ_LOGIN_RULES_STATUS = 63
+	PGRAFT_REQ_LOGIN_RULES_STATUS = 63,
+	PGRAFT_REQ_READ_INSPECTION = 64
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

@@ -31,9 +31,6 @@
 #include "libpq/pqsignal.h"
 #include "utils/memutils.h"
 
-/* Of the words that the program gets; see ServerVerb.cs. */
-#define INTERFACE "1"
-
 /* A source that is gone must not hold this server up for hours. */
 #define SOURCE_LIMITS "connect_timeout=5 keepalives_idle=5 keepalives_interval=2 keepalives_count=3 tcp_user_timeout=10000"
 
@@ -104,7 +101,7 @@ static List *
 arguments_for(char *action)
 {
 	char	   *bindir = pstrdup(my_exec_path);
-	List	   *words = list_make3("for-server", INTERFACE, action);
+	List	   *words = list_make3("for-server", PGRAFT_PROGRAM_INTERFACE, action);
 
 	get_parent_directory(bindir);
 	words = lappend(words, psprintf("bindir=%s", bindir));

@@ -16,6 +16,7 @@
 #include "postmaster/bgwriter.h"
 #include "replication/walreceiver.h"
 #include "slots/slots.h"
+#include "sql/sql.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 
@@ -166,6 +167,7 @@ static Step steps[] = {
 	{.when = ALWAYS, .run = confirm_start},
 	{.when = ALWAYS, .run = pgraft_adopt_leftovers},
 	{.when = ALWAYS, .run = pgraft_tend_archiver},
+	{.when = ALWAYS, .run = pgraft_keep_inspecting},
 };
 
 static void

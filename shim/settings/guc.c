@@ -342,6 +342,9 @@ list_settings(int32 *count)
 			own[(*count)++] = (PgraftSetting) {all[i]->name, value_of(all[i]->name)};
 	own[(*count)++] = (PgraftSetting) {"hba_file", HbaFileName};
 	own[(*count)++] = (PgraftSetting) {"ident_file", IdentFileName};
+	own[(*count)++] = (PgraftSetting) {"ssl", value_of("ssl")};
+	own[(*count)++] = (PgraftSetting) {"ssl_cert_file", value_of("ssl_cert_file")};
+	own[(*count)++] = (PgraftSetting) {"ssl_ca_file", value_of("ssl_ca_file")};
 	return own;
 }
 

@@ -138,6 +138,9 @@ extern bool pgraft_data_dir_is_inside(void);
 
 /* ---- program.c ---- */
 
+/* Of the words that the program gets; see ServerVerb.cs. */
+#define PGRAFT_PROGRAM_INTERFACE "1"
+
 extern char *pgraft_program_path(void);
 extern bool pgraft_has_program(void);
 

@@ -19,6 +19,7 @@ PGRAFT_MARKER(TIMELINES, DATA_DIR, "timelines", "core", "postmaster, worker, WAL
 PGRAFT_MARKER(RESUMPTIONS, DATA_DIR, "resumptions", "core", "backends", "once a restarted primary has continued its timeline")
 PGRAFT_MARKER(SERVERS, DATA_DIR, "servers", "core", "the command `pgraft`", "once the leader has named other servers")
 PGRAFT_MARKER(MEMBERS, DATA_DIR, "members", "core", "core", "on a read replica, once the leader has answered")
+PGRAFT_MARKER(INSPECTION, DATA_DIR, "inspection", "program", "core, worker", "from the first inspection of the host on")
 PGRAFT_MARKER(AUTHENTICATES, PGDATA, "pgraft_authenticates", "core", "core", "while the member requires the member key")
 
 /* The cluster's settings. */

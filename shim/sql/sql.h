@@ -96,6 +96,10 @@ extern const char *pgraft_role_name(int32 role);
 
 extern void pgraft_warn_of_rules(FunctionCallInfo fcinfo, int first);
 
+/* ---- inspection.c ---- */
+
+extern void pgraft_keep_inspecting(void);
+
 /* ---- trial_start.c ---- */
 
 extern void pgraft_try_settings(List *wanted);

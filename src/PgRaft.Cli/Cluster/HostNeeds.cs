@@ -1,5 +1,6 @@
-// What the databases need of this host, and it lacks: locales, the version of their sort order, and
-// the libraries of functions and slots. A standby replays without them, and fails its first client.
+// What the databases need of this host, and it lacks: locales, the version of their sort order,
+// the libraries of functions and slots, and the directories of tablespaces. A standby replays
+// without them, and fails its first client.
 //
 // The running server is asked, because only it knows its environment. No library is loaded for
 // this: that would run its code in a server that is in use.
@@ -7,6 +8,8 @@
 using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Host;
+using HostFinding = PgRaft.Server.Database.HostFinding;
+using InspectionFile = PgRaft.Server.Database.InspectionFile;
 
 namespace PgRaft.Cli.Cluster;
 
@@ -18,8 +21,25 @@ internal sealed class HostNeeds(LocalServer server)
     private const string Databases =
         "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1";
 
-    private const string Plugins =
-        "SELECT plugin, slot_name FROM pg_replication_slots WHERE plugin IS NOT NULL";
+    // Only recent minor releases have that setting, and a role or a database may have its own.
+    private const string Plugins = """
+        SELECT plugin, slot_name, coalesce(
+            plugin <> ALL (SELECT btrim(name, ' "') FROM string_to_table(allowed, ',') name)
+                AND allowed IS NOT NULL AND NOT EXISTS (
+                    SELECT FROM pg_db_role_setting, unnest(setconfig) setting
+                    WHERE starts_with(setting, 'output_plugin_libraries=')), false) AS is_refused
+        FROM pg_replication_slots, current_setting('output_plugin_libraries', true) allowed
+        WHERE plugin IS NOT NULL ORDER BY slot_name
+        """;
+
+    // The mount point of a missing volume is there, and empty.
+    private const string MissingTablespaces = """
+        SELECT spcname FROM pg_tablespace
+        WHERE spcname NOT IN ('pg_default', 'pg_global') AND NOT EXISTS (
+            SELECT FROM pg_ls_dir('pg_tblspc/' || oid, true, false) entry
+            WHERE starts_with(entry, 'PG_' || current_setting('server_version_num')::int / 10000))
+        ORDER BY 1
+        """;
 
     // PostgreSQL 14 records no version for a database's own collation.
     private const string OwnCollation = """
@@ -57,46 +77,31 @@ internal sealed class HostNeeds(LocalServer server)
     private readonly record struct Problem(
         string Severity, string Name, string Finding, string Advice);
 
-    /// <summary>Rows like those of pgraft.settings_check. There are none if no server answers here:
-    /// the caller reports that.</summary>
-    public JsonObject[] Find()
+    private IEnumerable<HostFinding> Findings => _problems.Select(each => new HostFinding(
+        each.Key.Severity, each.Key.Name, Some(each.Value), each.Key.Finding, each.Key.Advice));
+
+    /// <summary>Writes the findings into the member's directory, for the core. Returns false if
+    /// the server could not be asked.</summary>
+    public bool Record(string memberDirectory)
     {
-        int? nodeId = null;
-        try
+        bool isAsked = TryInspect();
+        string path = $"{memberDirectory}/{InspectionFile.Name}";
+        string text = InspectionFile.TextOf(Findings);
+        if ((isAsked || _problems.Count > 0) && Files.TryRead(path) != text)
         {
-            using var session = Session.OpenLocal(server, Session.Brief);
-            nodeId = (int?)session.Value("current_setting('pgraft.node_id')::integer");
-            session.Seconds = Session.Patient;
-            Inspect(session);
-        }
-        catch (CommandException e) when (nodeId is not null)
-        {
-            Add(NotChecked(e), "this server");
-        }
-        catch (CommandException)
-        {
-            return [];
+            Files.WritePrivate(path, text);
         }
 
-        return
-        [
-            .. _problems.Select(each => new JsonObject
-            {
-                ["node_id"] = nodeId,
-                ["severity"] = each.Key.Severity,
-                ["name"] = each.Key.Name,
-                ["finding"] = $"{Some(each.Value)}: {each.Key.Finding}",
-                ["advice"] = each.Key.Advice,
-            }),
-        ];
+        return isAsked;
     }
 
     /// <summary>For a server that has just become a part of a cluster.</summary>
     public void Warn(Output output)
     {
-        foreach (var finding in Find().Where(f => (string?)f["severity"] != "notice"))
+        _ = TryInspect();
+        foreach (var finding in Findings.Where(f => f.Severity != HostFinding.Notice))
         {
-            output.Step("Warning", $"{finding["finding"]}\n{"",-9} {finding["advice"]}");
+            output.Step("Warning", $"{finding.Finding}\n{"",-9} {finding.Advice}");
         }
     }
 
@@ -104,9 +109,18 @@ internal sealed class HostNeeds(LocalServer server)
         ? $"{string.Join(", ", names.Take(MostNamesShown))} and {names.Count - MostNamesShown} more"
         : string.Join(", ", names);
 
-    private static Problem NotChecked(CommandException error) => new(
-        "notice", "databases", $"locales and libraries were not checked: {error.Message}",
-        "Run \"pgraft check\" here as a superuser that may log in to every database.");
+    private static Problem NotChecked(string cause) => new(
+        HostFinding.Notice, "databases", $"locales and libraries were not checked: {cause}",
+        "Let the server's system user log in to every database as a superuser: by a local rule "
+            + "with the method peer, or with a password in its ~/.pgpass.");
+
+    private static Problem RefusesPlugin(string plugin) => new(
+        "critical", "output_plugin_libraries", $"this server does not allow the plugin {plugin}",
+        "Add it to \"output_plugin_libraries\" on all servers, with \"pgraft config set\".");
+
+    private static Problem LacksTablespace(string name) => new(
+        "critical", "tablespace", $"this host lacks the directory of \"{name}\"",
+        "Mount its volume, and restart this server. If the data is lost, run \"pgraft reinit\".");
 
     private static Problem LacksLocale(CommandException error) => new(
         "critical", "locale", $"this host lacks a locale: {error.Detail ?? error.Message}",
@@ -117,23 +131,59 @@ internal sealed class HostNeeds(LocalServer server)
         "critical", "library", $"this host lacks the library {library}",
         "Install the package that has it on the other hosts. If none has it, drop what needs it.");
 
-    private void Inspect(Session session)
+    // What passes by itself is no finding, and must not replace the last ones.
+    private bool IsPassing(CommandException error) => error.SqlState is { } state
+        ? state[..2] is "40" or "53" or "57"
+        : error.Code != ExitCode.Unavailable || server.Postmaster is null || server.IsStopping;
+
+    private bool TryInspect()
     {
-        // Only a superuser may look at files. As with errors in them, others get no finding.
-        if (!session.IsTrue("current_setting('is_superuser')::boolean"))
+        try
         {
-            return;
+            using var session = Session.OpenLocal(server, Session.Patient);
+            if (session.IsTrue("current_setting('is_superuser')::boolean"))
+            {
+                Inspect(session);
+                return true;
+            }
+
+            Add(NotChecked("only a superuser may look at files"), "this server");
+        }
+        catch (CommandException e)
+        {
+            _problems.Clear();
+            if (!IsPassing(e))
+            {
+                Add(IsOfLocale(e) ? LacksLocale(e) : NotChecked(e.Message), "this server");
+            }
         }
 
-        List<(string Library, string User)> libraries =
-        [
-            .. session.Rows(Plugins)
-                .Select(slot => ((string)slot!["plugin"]!, $"slot \"{slot["slot_name"]}\"")),
-        ];
+        return false;
+    }
+
+    private void Inspect(Session session)
+    {
+        bool hasVersions = session.IsTrue("current_setting('server_version_num')::int >= 150000");
+        List<(string Library, string User)> libraries = [];
+        foreach (var slot in session.Rows(Plugins))
+        {
+            libraries.Add(((string)slot!["plugin"]!, $"slot \"{slot["slot_name"]}\""));
+            if ((bool)slot["is_refused"]!)
+            {
+                Add(RefusesPlugin(libraries[^1].Library), libraries[^1].User);
+            }
+        }
+
+        foreach (var tablespace in session.Rows(MissingTablespaces))
+        {
+            Add(LacksTablespace((string)tablespace!["spcname"]!), "tablespace");
+        }
+
         foreach (string database in session.Rows(Databases).Select(d => (string)d!["datname"]!))
         {
             string user = $"database \"{database}\"";
-            libraries.AddRange(InspectDatabase(database, user).Select(library => (library, user)));
+            libraries.AddRange(
+                InspectDatabase(database, user, hasVersions).Select(library => (library, user)));
         }
 
         foreach (var users in libraries.GroupBy(each => each.Library, each => each.User))
@@ -146,13 +196,13 @@ internal sealed class HostNeeds(LocalServer server)
     }
 
     // Returns the libraries of its functions.
-    private string[] InspectDatabase(string database, string user)
+    private string[] InspectDatabase(string database, string user, bool hasVersions)
     {
         try
         {
             using var session = Session.OpenLocal(server, Session.Patient, database);
             var needs = session.Row(Needs);
-            if (session.IsTrue("current_setting('server_version_num')::integer >= 150000"))
+            if (hasVersions)
             {
                 CompareVersions(session.Row(OwnCollation), "the default collation", user);
             }
@@ -164,12 +214,12 @@ internal sealed class HostNeeds(LocalServer server)
 
             return [.. needs["libraries"]!.AsArray().Select(library => (string)library!)];
         }
-        catch (CommandException e)
+        catch (CommandException e) when (!IsPassing(e))
         {
             // A database that was dropped meanwhile needs nothing.
             if (e.SqlState != PostgresErrorCodes.InvalidCatalogName)
             {
-                Add(IsOfLocale(e) ? LacksLocale(e) : NotChecked(e), user);
+                Add(IsOfLocale(e) ? LacksLocale(e) : NotChecked(e.Message), user);
             }
 
             return [];

@@ -30,7 +30,7 @@ internal sealed class LoginComparison
 
     public void Read(int nodeId, Session session) => Add(
         nodeId,
-        session.IsTrue("has_function_privilege(to_regproc('pgraft.get_logins'), 'EXECUTE')")
+        session.MayCall("pgraft.get_logins")
             ? [
                 .. session.Rows("SELECT * FROM pgraft.get_logins()").Select(row => new LoginFact(
                     $"{row!["source"]}", $"{row["fact"]}", (string?)row["secrets"])),

@@ -123,6 +123,10 @@ internal sealed class Session : IDisposable
     public bool IsTrue(string condition, params object?[] arguments) =>
         (bool?)Value(condition, arguments) == true;
 
+    /// <summary>False too while the extension's version lacks the function.</summary>
+    public bool MayCall(string function) =>
+        IsTrue("has_function_privilege(to_regproc($1), 'EXECUTE')", function);
+
     public JsonArray Rows(string query, params object?[] arguments) =>
         Value($"(SELECT json_agg(r) FROM ({query}) r)", arguments)?.AsArray() ?? [];
 

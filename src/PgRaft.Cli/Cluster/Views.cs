@@ -53,7 +53,6 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         [
             .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
             .. StopUnit.Of(cluster.Server)?.Finding() is { } ofUnit ? (JsonNode[])[ofUnit] : [],
-            .. new HostNeeds(cluster.Server).Find(),
             .. servers.SelectMany(m => FindingsOf(m!, session, logins)),
             .. logins.Findings(
                 (int?)servers.FirstOrDefault(m => (string?)m!["role"] == "primary")?["node_id"]),
@@ -142,6 +141,11 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                 ? $"{Findings} UNION ALL {FileErrors} UNION ALL {IgnoredLibraries}"
                 : Findings;
             logins.Read(id, session);
+            if (session.MayCall("pgraft.inspect_host"))
+            {
+                session.Value("pgraft.inspect_host()");
+            }
+
             return session.Rows(query, id).Select(row => row!.DeepClone());
         }
         catch (CommandException e)

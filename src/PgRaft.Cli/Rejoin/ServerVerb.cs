@@ -1,9 +1,11 @@
 // What the shim runs, and no person: "pgraft for-server 1 check" asks whether the data could be
 // replaced, and "pgraft for-server 1 rejoin" carries out the task. Both print a refusal, if any.
+// "pgraft for-server 1 inspect" records what the databases need and this host lacks.
 //
 // The number is that of this interface. A server that runs keeps its library when a package is
 // upgraded, so a later release must still answer "1 check".
 // Threading: one thread. Failure: a status other than 0; the postmaster runs it again.
+using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Rejoin;
@@ -20,6 +22,11 @@ internal static class ServerVerb
         {
             string[] words = RawText.Words(RawText.Decode(Files.ReadBytes("/proc/self/cmdline")));
             var settings = new TaskSettings(words);
+            if (words is [_, _, "1", "inspect", ..])
+            {
+                return Inspect(settings);
+            }
+
             string? refusal = words switch
             {
                 [_, _, "1", "check", ..] => new Layout(settings, new(settings)).FindObstacle(),
@@ -40,5 +47,13 @@ internal static class ServerVerb
             ServerLog.Write(e is IOException ? e.Message : $"internal error: {e}");
             return ExitCode.Failed;
         }
+    }
+
+    private static ExitCode Inspect(TaskSettings settings)
+    {
+        string data = Libc.RealPath(settings.Data);
+        return new HostNeeds(new LocalServer(data, data)).Record(settings.MemberDirectory)
+            ? ExitCode.Done
+            : ExitCode.Unavailable;
     }
 }

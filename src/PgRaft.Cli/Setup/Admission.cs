@@ -139,9 +139,15 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
             // The leader's last report may be of the server as it was before its copy.
             bool takesPart = (string?)own["role"] is "primary" or "witness" || isReplica
                 || (own["lag_seconds"] is not null && primary.IsTrue(Streams, $"pgraft_{nodeId}_"));
-            if ((own["note"] is not null && !isDelayed) || !takesPart)
+
+            // Waiting mends no shortcoming of the host, and the outlook names it.
+            string? note = (string?)own["note"];
+            note = note?.StartsWith(Shortcomings.Prefix, StringComparison.Ordinal) == true
+                ? null
+                : note;
+            if ((note is not null && !isDelayed) || !takesPart)
             {
-                return $"node {nodeId}: {own["note"] ?? "it does not follow the primary yet"}";
+                return $"node {nodeId}: {note ?? "it does not follow the primary yet"}";
             }
 
             following.Start();

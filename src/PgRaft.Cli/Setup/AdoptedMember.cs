@@ -9,6 +9,7 @@
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Setup;
 
@@ -20,9 +21,12 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
     /// <summary>In SQL: whether the others are a majority.</summary>
     public const string CanSpareOne = "(SELECT count(*) >= 3 FROM pgraft.nodes)";
 
-    private const string WhyUnhealthy = """
+    // Until all hosts are adopted, some have TLS and others lack it.
+    private const string WhyUnhealthy = $"""
         (SELECT coalesce(reason, state) FROM pgraft.database
-            WHERE state NOT IN ('healthy', 'maintenance'))
+            WHERE state NOT IN ('healthy', 'maintenance') AND NOT (state = 'degraded' AND coalesce(
+                (SELECT bool_and(starts_with(note, '{Shortcomings.Prefix}')) FROM pgraft.cluster),
+                false)))
         """;
 
     // It has the lock that keeps other hosts from restarting at the same time.

@@ -172,6 +172,9 @@ public sealed record DatabaseReport
 
     /// <summary>See <see cref="ServerState.Logins"/>.</summary>
     public LoginState? Logins { get; init; }
+
+    /// <summary>See <see cref="ServerState.Lacks"/>.</summary>
+    public HostLack[]? Lacks { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in

@@ -72,6 +72,9 @@ public sealed record MemberObservation
     /// </summary>
     public string? Unfit { get; init; }
 
+    /// <summary>What applications would miss on it; null = nothing.</summary>
+    public Shortcoming? Shortcoming { get; init; }
+
     /// <summary>How many replication slots would be lost if it took over.</summary>
     public int MissingSlots { get; init; }
 
@@ -93,8 +96,11 @@ public sealed record MemberObservation
     /// <summary>What it has found when it tried to connect to the others; null = nothing.</summary>
     public UpstreamCheck[]? Checks { get; init; }
 
-    /// <summary>Whether it would take over at once.</summary>
-    public bool IsReady => Priority > 0 && Unfit is null && !IsDelayed;
+    /// <summary>Whether applications would work on it, as far as is known.</summary>
+    public bool WouldServe => Shortcoming is not { IsCertain: true };
+
+    /// <summary>Whether it would take over at once, and serve.</summary>
+    public bool IsReady => Priority > 0 && Unfit is null && !IsDelayed && WouldServe;
 
     /// <summary>Whether it would get another server's WAL, as far as is known.</summary>
     public bool WouldFollow(int nodeId) =>

@@ -33,6 +33,7 @@ internal sealed class DatabaseMember(
     private readonly StatusLog _statusLog = new(logger);
     private readonly ServerListFile _serverList = new(nodeOptions.DataDirectory, logger);
     private readonly SettingsFile _settings = new(node, database, nodeOptions);
+    private readonly InspectionFile _inspection = new(nodeOptions.DataDirectory);
     private volatile MemberState _member = new(nodeOptions.Self.NodeId, leader.Kind);
     private volatile DatabaseOptions _options = options;
     private volatile FailoverState? _seenState;
@@ -53,6 +54,9 @@ internal sealed class DatabaseMember(
         ? new DatabaseView(
             SelfId, failover, server with { Permit = database.Permit },
             _member.Answer, Volatile.Read(ref _answeredMs), database.NowMs)
+        {
+            HostFindings = _inspection.Last.Findings,
+        }
         : null;
 
     /// <summary>This server's login rules.</summary>
@@ -90,6 +94,13 @@ internal sealed class DatabaseMember(
     public void OnChecked(IEnumerable<(int NodeId, Reach Reach, string? Text)> found)
     {
         _checks.OnResults(found, database.NowMs);
+        _alarm.Ring();
+    }
+
+    /// <summary>Tells the leader without delay what the host lacks.</summary>
+    public async Task ReadInspectionAsync()
+    {
+        await _inspection.ReadAsync().ConfigureAwait(false);
         _alarm.Ring();
     }
 
@@ -260,7 +271,8 @@ internal sealed class DatabaseMember(
     private async Task<MemberInput> ReadInputAsync(FailoverState? failover)
     {
         var server = _settings.Complete(await _server.GetStateAsync().ConfigureAwait(false));
-        server = server with { Logins = Logins.State };
+        _inspection.Follow(database.NowMs);
+        server = server with { Logins = Logins.State, Lacks = _inspection.Last.Lacks };
         var current = _options;
         return new MemberInput(
             failover, server, _server.Record, [.. node.GetMembers().Select(m => m.Address.NodeId)],

@@ -1,4 +1,6 @@
 // The settings of replication management. Threading: immutable. Failure: none.
+using PgRaft.Core.Failover;
+
 namespace PgRaft.Server.Database;
 
 /// <param name="IsManaged">Whether this member takes part.</param>
@@ -16,6 +18,9 @@ internal sealed record DatabaseOptions(
 
     /// <summary>PostgreSQL's ident_file.</summary>
     public string IdentFile { get; init; } = "";
+
+    /// <summary>What PostgreSQL's settings give to clients.</summary>
+    public TlsFeatures Tls { get; init; }
 
     // A WAL receiver has no timeout while it logs in: on a lost connection it would wait for two
     // hours. The operator's own values come later in the string, and count.

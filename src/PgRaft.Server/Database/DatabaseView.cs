@@ -18,6 +18,9 @@ internal sealed record DatabaseView(
     // Several turns, however short a permit is.
     private const int LeastStatusMs = 1000;
 
+    /// <summary>What the last inspection of this host has found.</summary>
+    public HostFinding[] HostFindings { get; init; } = [];
+
     public ServerRole Role => Server.Role;
 
     /// <summary>Whether it is the appointed primary, and may commit now.</summary>

@@ -133,34 +133,50 @@ internal sealed class LoginFiles(
                 ? throw new PgraftException(
                     StatusCode.WrongState, "it does not have the cluster's data")
                 : wanted.IsShared
-                ? new(wanted.Revision, await ApplyAsync(wanted).ConfigureAwait(false))
-                : new(wanted.Revision, Files: await ReleaseAsync().ConfigureAwait(false));
+                ? await ApplyAsync(wanted).ConfigureAwait(false)
+                : await ReleaseAsync(wanted).ConfigureAwait(false);
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            _state = new(wanted.Revision, $"it keeps its former login rules: {e.Message}");
+            _state = Outdated(wanted, e.Message);
             _retryMs = database.NowMs + RetryMs;
         }
     }
 
-    private async Task<LoginHashes> ReleaseAsync()
+    private LoginState Outdated(LoginRules wanted, string cause) =>
+        new(wanted.Revision, $"it keeps its former login rules: {cause}")
+        {
+            IsOutdated = wanted.IsShared,
+            Tls = _options.Tls,
+        };
+
+    private async Task<LoginState> ReleaseAsync(LoginRules wanted)
     {
         var (hba, ident) = await ReadAsync().ConfigureAwait(false);
-        await DedicatedThread.SwitchTo();
-        Edit(_options.HbaFile, file => file.WithoutMarks());
-        Edit(_options.IdentFile, file => file.WithoutMarks());
-        return new(hba.Hash, ident.Hash);
+        if (hba.HasBlock || ident.HasBlock)
+        {
+            await DedicatedThread.SwitchTo();
+            Edit(_options.HbaFile, file => file.WithoutMarks());
+            Edit(_options.IdentFile, file => file.WithoutMarks());
+        }
+
+        int[] rules = [.. hba.HashesOfClients.Union(ident.HashesOfClients)];
+        return new(wanted.Revision, Files: new(hba.Hash, ident.Hash))
+        {
+            Rules = rules.Length <= LoginState.MostRules ? rules : null,
+            Tls = _options.Tls,
+            NeededTls = hba.NeededTls,
+        };
     }
 
-    // Returns why the server's rules are not exactly the cluster's.
-    private async Task<string?> ApplyAsync(LoginRules wanted)
+    private async Task<LoginState> ApplyAsync(LoginRules wanted)
     {
         SettingsFile.RequireAuthentication(node);
         var (own, _) = await ReadAsync().ConfigureAwait(false);
         var rules = LoginChange.Of(wanted);
         if (!own.AdmitsMembers || rules.FindObstacle() is not null)
         {
-            return "it keeps its former login rules: " + (own.AdmitsMembers
+            return Outdated(wanted, own.AdmitsMembers
                 ? "the cluster's have a line that it does not accept"
                 : $"{_options.HbaFile} lacks pgraft's block with a rule for the role {Role}");
         }
@@ -171,17 +187,18 @@ internal sealed class LoginFiles(
         }).ConfigureAwait(false);
         if (complaint is { IsInvalid: true })
         {
-            return $"it keeps its former login rules: \"{complaint.Line.Masked}\" is not valid on "
-                + $"it: {complaint.Message}";
+            return Outdated(
+                wanted, $"\"{complaint.Line.Masked}\" is not valid on it: {complaint.Message}");
         }
 
         await WriteAsync(wanted).ConfigureAwait(false);
         var (hba, ident) = await ReadAsync().ConfigureAwait(false);
-        return hba.OfHost.Concat(ident.OfHost).FirstOrDefault() is { } extra
+        string? problem = hba.OfHost.Concat(ident.OfHost).FirstOrDefault() is { } extra
                 ? $"{extra.Place} is not among the cluster's login rules: {extra.Masked}"
             : complaint is null ? null
             : $"the login rule \"{complaint.Line.Masked}\" has no effect on it: "
                 + complaint.Message;
+        return new(wanted.Revision, problem) { Tls = _options.Tls, NeededTls = hba.NeededTls };
     }
 
     // An earlier worker may have ended between its write and its reload.

@@ -56,7 +56,8 @@ internal static class ReportExchange
             var report = JsonSerializer.Deserialize(text, DatabaseJson.Default.DatabaseReport);
             if (report is null || report.History is [] || report.InForce is { Standbys: null }
                 || report.Standbys?.Any(s => s is null) == true
-                || report.Checks?.Any(c => c is null) == true)
+                || report.Checks?.Any(c => c is null) == true
+                || report.Lacks?.Any(l => l is null) == true)
             {
                 throw new JsonException("A part of it is missing.");
             }
@@ -80,6 +81,9 @@ internal static class ReportExchange
                 Logins = report.Logins is { Problem: { } problem } logins
                     ? logins with { Problem = OneLine(problem) }
                     : report.Logins,
+                Lacks = report.Lacks
+                    ?.Select(l => new HostLack(OneLine(l.Text) ?? "", OneLine(l.Users) ?? ""))
+                    .ToArray(),
                 ApiUrl = OneLine(report.ApiUrl),
                 Zone = OneLine(report.Zone, FailoverState.MostZoneBytes),
                 Checks = report.Checks?.Select(c => c with { Finding = OneLine(c.Finding) })

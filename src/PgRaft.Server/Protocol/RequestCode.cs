@@ -60,4 +60,5 @@ internal enum RequestCode
     SetLoginRules = 61,
     LoginRules = 62,
     LoginRulesStatus = 63,
+    ReadInspection = 64,
 }

@@ -16,7 +16,8 @@ internal static class DatabaseFindings
             Writes(database), Standbys(database.State, members), FailoverAfter(database.State),
             Maintenance(database), MissingZones(database.State, members), Zones(database),
             Logins(database),
-        }.OfType<Finding>();
+        }.OfType<Finding>().Concat(database.HostFindings.Select(
+            f => new Finding(f.Name, null, f.Severity, f.Finding, f.Advice)));
 
     private static Finding? Writes(DatabaseView database) =>
         database.Status is { TakesWrites: false } status

@@ -97,6 +97,15 @@ internal sealed class DatabaseRequests(
         return ValueTask.CompletedTask;
     }
 
+    /// <summary>The program has just inspected this host.</summary>
+    public async ValueTask ReadInspectionAsync(RequestContext context, ResponseBuilder response)
+    {
+        context.Arguments(0).End();
+        var own = member();
+        await (own?.ReadInspectionAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+        response.Rows(1).Bool(own is not null);
+    }
+
     /// <summary>As the leader has last told this member, so that it needs no majority.</summary>
     public ValueTask GetStatusAsync(RequestContext context, ResponseBuilder response)
     {

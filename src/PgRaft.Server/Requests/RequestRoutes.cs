@@ -74,6 +74,7 @@ internal sealed record RequestRoutes(
         [RequestCode.GetFailover] = new(h => h.Database.GetFailoverAsync),
         [RequestCode.Upstreams] = new(h => h.Database.GetUpstreamsAsync),
         [RequestCode.UpstreamResults] = new(h => h.Database.TakeResultsAsync),
+        [RequestCode.ReadInspection] = new(h => h.Database.ReadInspectionAsync),
         [RequestCode.DatabaseStatus] = new(h => h.Database.GetStatusAsync),
         [RequestCode.FailoverHistory] = new(h => h.Database.GetHistoryAsync),
         [RequestCode.WhyNeeded] = new(h => h.Database.GetWhyNeededAsync, Forwardable),

@@ -5,6 +5,7 @@ using System.Globalization;
 
 using PgRaft.Consensus;
 using PgRaft.Core;
+using PgRaft.Core.Failover;
 using PgRaft.Server.Database;
 using PgRaft.Server.Hosting;
 using PgRaft.Server.Http;
@@ -57,8 +58,22 @@ internal sealed class NodeSettings(IReadOnlyDictionary<string, string> given)
             {
                 HbaFile = given.GetValueOrDefault("hba_file", ""),
                 IdentFile = given.GetValueOrDefault("ident_file", ""),
+                Tls = ReadClientTls(),
             },
         }.Checked();
+    }
+
+    // Debian makes a certificate for each host, which no client can verify.
+    private TlsFeatures ReadClientTls()
+    {
+        string certificate = given.GetValueOrDefault("ssl_cert_file", "");
+        bool isOwn = certificate != Text("tls_cert_file")
+            && !certificate.EndsWith("/ssl-cert-snakeoil.pem", StringComparison.Ordinal);
+        bool hasAuthorities = given.GetValueOrDefault("ssl_ca_file", "").Length > 0;
+        return given.GetValueOrDefault("ssl") != "on"
+            ? TlsFeatures.None
+            : TlsFeatures.Encryption | (isOwn ? TlsFeatures.OwnCertificate : TlsFeatures.None)
+                | (hasAuthorities ? TlsFeatures.Authorities : TlsFeatures.None);
     }
 
     private RuntimeOptions ReadRuntime()

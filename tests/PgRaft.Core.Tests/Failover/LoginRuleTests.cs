@@ -30,6 +30,26 @@ public sealed class LoginRuleTests
     }
 
     [Theory]
+    [InlineData("host shop shop all md5", 1, TlsFeatures.None)]
+    [InlineData("jobs postgres backup", 1, TlsFeatures.None)]
+    [InlineData("hostssl all all all md5", 1, TlsFeatures.Encryption)]
+    [InlineData("hostssl all a ::1/128 cert", 1, TlsFeatures.Encryption | TlsFeatures.Authorities)]
+    [InlineData(
+        "hostssl all a all md5 clientcert=verify-ca", 1,
+        TlsFeatures.Encryption | TlsFeatures.Authorities)]
+    [InlineData("hostssl all all 10.0.0.0 255.0.0.0 reject", 0, TlsFeatures.None)]
+    [InlineData("hostssl replication copier 10.0.0.2/32 cert", 0, TlsFeatures.None)]
+    [InlineData("host postgres members 10.0.0.2/32 md5", 0, TlsFeatures.None)]
+    [InlineData(Block, 0, TlsFeatures.None)]
+    public void Only_rules_that_let_clients_in_are_compared_among_servers(
+        string text, int count, TlsFeatures needed)
+    {
+        var file = new LoginFile(text, "pg_hba.conf", "members");
+
+        Assert.Equal((count, needed), (file.HashesOfClients.Count(), file.NeededTls));
+    }
+
+    [Theory]
     [InlineData("local all a,@admins peer", "names from a file")]
     [InlineData("include_dir rules.d", "includes a file")]
     [InlineData("local all \"a peer", "not closed")]

@@ -107,9 +107,10 @@ public static class LeaderDecision
     public static IEnumerable<MemberObservation> Successors(
         FailoverState state, IEnumerable<MemberObservation> members) =>
         members.Where(m => m.NodeId != state.Primary && m.FollowsEpoch == state.Epoch
-                && m is { Priority: > 0, IsUnknown: false, Unfit: null })
+                && m is { Priority: > 0, IsUnknown: false, Unfit: null, WouldServe: true })
             .OrderBy(m => m.IsDelayed)
             .ThenBy(m => m.MissingSlots)
+            .ThenBy(m => m.Shortcoming is not null)
             .ThenBy(m => m.HasProblem)
             .ThenBy(m => m.IsSlow)
             .ThenByDescending(m => m.Priority)
@@ -288,6 +289,7 @@ public static class LeaderDecision
             .ThenByDescending(m => RankOfWal(state, reported, m))
             .ThenByDescending(m => m.IsReady)
             .ThenBy(m => m.MissingSlots)
+            .ThenBy(m => m.Shortcoming is not null)
             .ThenByDescending(m => m.IsRestarted && m.NodeId == state.Primary)
             .ThenByDescending(m => m.Priority)
             .ThenByDescending(m => m.NodeId == state.Primary)

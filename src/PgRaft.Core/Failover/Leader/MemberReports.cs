@@ -121,6 +121,14 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         return reason;
     }
 
+    /// <summary>What applications would miss on a server; null = nothing. A leader that has never
+    /// heard the primary compares with all others.</summary>
+    public Shortcoming? ShortcomingOf(FailoverState state, DatabaseReport report) =>
+        this[state.Primary] is { } primary
+            ? Shortcomings.Of(report, primary.Report)
+            : All.Select(other => Shortcomings.Of(report, other.Report))
+                .FirstOrDefault(found => found is { IsCertain: true });
+
     /// <summary>What a member that is up has found out about another's server.</summary>
     public UpstreamCheck? CheckOf(FailoverState state, int byId, int ofId, long nowMs) =>
         CheckOf(Recent(state, byId, nowMs), ofId);
@@ -231,6 +239,7 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             // No check is made between a primary's restart and its appointment.
             Unfit = report.Unfit
                 ?? (report.IsRestarted ? null : WhyUnreachable(state, nodeId, nowMs)),
+            Shortcoming = ShortcomingOf(state, report),
             Checks = report.Checks,
             MissingSlots = MissingSlotsOf(state, report),
             BacklogBytes = report.Role == ServerRole.Standby

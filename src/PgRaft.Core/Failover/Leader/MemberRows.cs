@@ -54,7 +54,8 @@ public static class MemberRows
                 : report.IsRestored ? Restored
                 : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
                 : report.StalledMs > StalledMs ? "its disk is stalled"
-                : LesserTroubleOf(reports, state, report, nowMs)));
+                : LesserTroubleOf(reports, state, report, nowMs)
+                    ?? ShortcomingOf(reports, state, report, nowMs)));
 
     internal static string LacksSlots(int count) =>
         $"lacks {Words.Count(count, "replication slot")} of the primary; its log says why";
@@ -120,6 +121,14 @@ public static class MemberRows
             : problem is null ? $"it {LacksSlots(missing)}"
             : $"it {LacksSlots(missing)}; {problem}";
     }
+
+    private static string? ShortcomingOf(
+        MemberReports reports, FailoverState state, DatabaseReport report, long nowMs) =>
+        report.NodeId != state.Primary ? reports.ShortcomingOf(state, report)?.Text
+        : report.Lacks is not [_, ..] ? null
+        : reports.All.Where(other => reports.GetsWal(state, other.Report.NodeId, nowMs))
+            .Select(other => Shortcomings.OfPrimary(report, other.Report))
+            .FirstOrDefault(note => note is not null);
 
     // The primary is there, and it has confirmed nothing for a while.
     private static bool IsWithoutWal(MemberReports reports, FailoverState state, int nodeId) =>

@@ -36,7 +36,7 @@ public readonly struct OperatorOrders(
 
         var successor = Successors()
             .FirstOrDefault(m => targetId == 0 ? !m.IsDelayed : m.NodeId == targetId)
-            ?? throw new PgraftException(
+            ?? throw RefusalOfShortcoming(targetId) ?? new PgraftException(
                 StatusCode.WrongState,
                 targetId == 0
                     ? "no standby can take over now"
@@ -292,6 +292,20 @@ public readonly struct OperatorOrders(
                     + "pgraft_failover(true) continues without the last commits.");
         }
     }
+
+    private PgraftException? RefusalOfShortcoming(int targetId) =>
+        leader.Reports.Observe(state, members, nowMs)
+            .FirstOrDefault(m => !m.WouldServe && (targetId == 0 || m.NodeId == targetId))
+            is { } lacking
+            ? new(
+                StatusCode.WrongState,
+                targetId == 0
+                    ? "no standby can take over now"
+                    : $"node {targetId} cannot take over now",
+                $"Node {lacking.NodeId}: {lacking.Shortcoming!.Text}.",
+                "To change the primary regardless, as during an upgrade of the operating "
+                    + "systems, run pgraft_failover().")
+            : null;
 
     private void RequireSteady()
     {

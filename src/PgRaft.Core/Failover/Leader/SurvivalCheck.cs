@@ -61,7 +61,7 @@ public static class SurvivalCheck
             ],
         };
         return LeaderDecision.MayReplacePrimary(state, after) && candidates.Length > 0
-            && candidates.All(m => m is { Priority: > 0, Unfit: null }
+            && candidates.All(m => m is { Priority: > 0, Unfit: null, WouldServe: true }
                 && QuorumChoice.Of(state, m.NodeId, standbys.Where(s => s.WouldFollow(m.NodeId)))
                     is not null);
     }

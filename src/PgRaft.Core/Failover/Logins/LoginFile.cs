@@ -55,8 +55,24 @@ public sealed class LoginFile
     public IEnumerable<LoginLine> OfHost => Content.Except(_block).Where(l => l.IsRule);
 
     /// <summary>The same for files with the same rules, and never 0. It is FNV-1a.</summary>
-    public long Hash => 1 | Content.Where(l => l.IsRule).SelectMany(l => $"{l.Key}\n").Aggregate(
-        unchecked((long)0xCBF29CE484222325), (hash, c) => unchecked((hash ^ c) * 0x100000001B3));
+    public long Hash => 1 | HashOf(Content.Where(l => l.IsRule));
+
+    /// <summary>A hash for each rule that lets clients in.</summary>
+    public IEnumerable<int> HashesOfClients => OfClients.Select(l => (int)(HashOf([l]) >> 32));
+
+    /// <summary>What the rules that let clients in need of TLS.</summary>
+    public TlsFeatures NeededTls => OfClients.Where(l => l.WordOf(0) == "hostssl").Aggregate(
+        TlsFeatures.None,
+        (all, l) => all | TlsFeatures.Encryption
+            | (HasMethod(l, "cert") || l.OptionOf("clientcert") is not null
+                ? TlsFeatures.Authorities
+                : TlsFeatures.None));
+
+    // The rules by which servers replicate often name the other hosts, and so differ.
+    private IEnumerable<LoginLine> OfClients => Content.Where(l => l.IsRule
+        && !HasMethod(l, "reject")
+        && !(l.Fields.Count > 3
+            && (l.Fields[1] is [{ Text: "replication" }] || RolesOf(l).All(IsOfPgraft))));
 
     /// <summary>Its text with these rules of the cluster. The first time, they replace all but
     /// pgraft's block. Later, lines outside the blocks stay, until the cluster gets the same rule.
@@ -78,6 +94,15 @@ public sealed class LoginFile
     /// <summary>Its text with the cluster's rules as the server's own.</summary>
     public string WithoutMarks() =>
         string.Concat(_lines.Where(l => !IsBegin(l) && !Is(l, End)).Select(l => l.Raw));
+
+    private static long HashOf(IEnumerable<LoginLine> rules) =>
+        rules.SelectMany(l => $"{l.Key}\n").Aggregate(
+            unchecked((long)0xCBF29CE484222325),
+            (hash, c) => unchecked((hash ^ c) * 0x100000001B3));
+
+    // It follows the roles, an address, or an address with its mask.
+    private static bool HasMethod(LoginLine line, string method) =>
+        line.Fields.Skip(3).Take(3).Any(field => field[0].Text == method);
 
     private static LoginLine[] Between(
         LoginLine[] lines, Predicate<LoginLine> isBegin, Predicate<LoginLine> isEnd) =>

@@ -28,7 +28,41 @@ public sealed record LoginRules(long Revision, string Hba, string Ident)
 /// not compared them yet.</param>
 /// <param name="Problem">Why its rules are not exactly the cluster's; null = they are.</param>
 /// <param name="Files">While the cluster has no rules: those that the server has.</param>
-public sealed record LoginState(long Revision, string? Problem = null, LoginHashes Files = default);
+public sealed record LoginState(long Revision, string? Problem = null, LoginHashes Files = default)
+{
+    /// <summary>A server with more rules reports none, because every report has them.</summary>
+    public const int MostRules = 200;
+
+    /// <summary>It could not take the cluster's rules, and keeps its former ones.</summary>
+    public bool IsOutdated { get; init; }
+
+    /// <summary>While the cluster has no rules: <see cref="LoginFile.HashesOfClients"/> of both
+    /// files; null = they are not compared.</summary>
+    public int[]? Rules { get; init; }
+
+    /// <summary>What its settings give to clients.</summary>
+    public TlsFeatures Tls { get; init; }
+
+    /// <summary>What its rules for clients cannot do without.</summary>
+    public TlsFeatures NeededTls { get; init; }
+}
+
+/// <summary>The parts of TLS that each host sets up for itself.</summary>
+[Flags]
+public enum TlsFeatures
+{
+    /// <summary>Clients get no TLS.</summary>
+    None = 0,
+
+    /// <summary>The setting ssl is on.</summary>
+    Encryption = 1,
+
+    /// <summary>The administrator has given it a certificate, which clients may verify.</summary>
+    OwnCertificate = 2,
+
+    /// <summary>It has authorities with which it verifies the certificates of clients.</summary>
+    Authorities = 4,
+}
 
 /// <summary>The <see cref="LoginFile.Hash"/> of both files; 0 = none.</summary>
 public readonly record struct LoginHashes(long Hba, long Ident);

@@ -63,6 +63,7 @@ public static class MemberReport
             ApiUrl = server.ApiUrl,
             Settings = server.Settings,
             Logins = server.Logins,
+            Lacks = server.Lacks,
             Slots = server.Slots,
 
             // Restored settings may name the primary of an epoch that the member has left.

@@ -168,6 +168,9 @@ public sealed record ServerState
     /// <summary>How far it has the cluster's login rules; null = its release has none.</summary>
     public LoginState? Logins { get; init; }
 
+    /// <summary>What the databases need and its host lacks; null = that is not known.</summary>
+    public HostLack[]? Lacks { get; init; }
+
     /// <summary>The timelines of its WAL by its history files, which do not tell origins.</summary>
     public IReadOnlyList<Timeline> Timelines { get; init; } = [];
 

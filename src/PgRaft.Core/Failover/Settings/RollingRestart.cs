@@ -106,7 +106,9 @@ internal sealed class RollingRestart(
 
     private LeaderOrder SwitchOver(MemberObservation? successor) =>
         successor is null || !SurvivalCheck.Survives(state, seen, [state.Primary])
-            ? Wait($"writes would stop without node {state.Primary}")
+            ? Wait(Heard.FirstOrDefault(m => !m.WouldServe) is { } lacking
+                ? $"node {lacking.NodeId}: {lacking.Shortcoming!.Text}"
+                : $"writes would stop without node {state.Primary}")
         : successor.MissingSlots > 0
             ? Wait($"node {successor.NodeId} {MemberRows.LacksSlots(successor.MissingSlots)}")
             : LeaderOrder.Propose(

@@ -102,6 +102,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     /// <summary>Null = it runs release 1.2.</summary>
     public LoginState? Logins { get; set; }
 
+    /// <summary>Null = its host was not inspected.</summary>
+    public HostLack[]? Lacks { get; set; }
+
     public FakeSettings Settings { get; } = new();
 
     /// <summary>The read replicas that have a slot here.</summary>
@@ -290,6 +293,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Settings = Settings.State,
         Slots = Slots,
         Logins = Logins,
+        Lacks = Lacks,
         HasLowLimits = Settings.IsTooLow,
         IsRestored = IsRestored,
         IsRecovered = IsRecovered,

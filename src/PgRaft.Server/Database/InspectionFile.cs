@@ -1,0 +1,106 @@
+// The file "inspection" in data_dir: what the databases need and this host lacks. The program
+// writes it whenever the shim has it inspect the host (shim/sql/inspection.c).
+//
+// Why a file: only a session can read the catalogs of a database, and the worker has none. And a
+// server that has just restarted must not look fit until it has been inspected again.
+// Threading: any; the member's loop does not wait for a read. Failure: a file that is missing or
+// unreadable means that nothing is known.
+using System.Text;
+
+using PgRaft.Consensus;
+using PgRaft.Consensus.Storage;
+using PgRaft.Core;
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Server.Database;
+
+/// <summary>A finding of the inspection, and a line of the file.</summary>
+/// <param name="Severity">That of pgraft.settings_check; notice = something was not checked.
+/// </param>
+/// <param name="Name">What kind of thing is missing.</param>
+/// <param name="Users">The databases or slots that need it.</param>
+/// <param name="Text">What the host lacks.</param>
+/// <param name="Advice">What to do.</param>
+internal sealed record HostFinding(
+    string Severity, string Name, string Users, string Text, string Advice)
+{
+    public const string Notice = "notice";
+
+    public string Finding => $"{Users}: {Text}";
+}
+
+/// <param name="Findings">All lines of the file.</param>
+/// <param name="Lacks">See <see cref="ServerState.Lacks"/>.</param>
+internal sealed record Inspection(HostFinding[] Findings, HostLack[]? Lacks);
+
+internal sealed class InspectionFile(string directory)
+{
+    public const string Name = "inspection";
+
+    private const int ReadEveryMs = 5000;
+    private const int MostFieldBytes = 400;
+
+    // Every report has them.
+    private const int MostLacks = 16;
+
+    private readonly Lock _gate = new();
+    private volatile Inspection _last = new([], null);
+    private Task _reading = Task.CompletedTask;
+    private long _dueMs;
+
+    public Inspection Last => _last;
+
+    public static string TextOf(IEnumerable<HostFinding> findings) => string.Concat(findings
+        .Select(f => (string[])[f.Severity, f.Name, f.Users, f.Text, f.Advice])
+        .Select(fields => string.Join('\t', fields.Select(t => Words.OneLine(t, MostFieldBytes))))
+        .Select(line => $"{line}\n"));
+
+    /// <param name="text">Of the file; null = there is none.</param>
+    public static Inspection Parse(string? text)
+    {
+        HostFinding[] findings =
+        [
+            .. (text ?? "").Split('\n').Select(line => line.Split('\t')).Where(f => f.Length >= 5)
+                .Select(f => new HostFinding(f[0], f[1], f[2], f[3], f[4])),
+        ];
+        HostLack[] lacks =
+        [
+            .. findings.Where(f => f.Severity != HostFinding.Notice)
+                .Select(f => new HostLack(f.Text, f.Users))
+                .OrderBy(lack => lack.Text, StringComparer.Ordinal),
+        ];
+        if (lacks.Length > MostLacks)
+        {
+            lacks = [.. lacks[..MostLacks], new($"it lacks {lacks.Length} things", "this host")];
+        }
+
+        bool isKnown = text is not null && (lacks.Length > 0 || findings.Length == 0);
+        return new(findings, isKnown ? lacks : null);
+    }
+
+    /// <summary>Begins a read if one is due.</summary>
+    public void Follow(long nowMs)
+    {
+        if (nowMs >= _dueMs && _reading.IsCompleted)
+        {
+            (_dueMs, _reading) = (nowMs + ReadEveryMs, ReadAsync());
+        }
+    }
+
+    public async Task ReadAsync()
+    {
+        await DedicatedThread.SwitchTo();
+        lock (_gate)
+        {
+            try
+            {
+                byte[]? bytes = DurableFile.Read(Path.Combine(directory, Name));
+                _last = Parse(bytes is null ? null : Encoding.UTF8.GetString(bytes));
+            }
+            catch (PgraftException)
+            {
+                _last = Parse(null);
+            }
+        }
+    }
+}
