@@ -48,7 +48,7 @@ internal sealed class LoginComparison
         return _servers.Where(s => s.Key != model.Key && _servers.Count > 1).SelectMany(
             server => server.Value is null
                 ? [
-                    Finding(
+                    FindingRow.Of(
                         server.Key, "notice", "login rules", "they were not compared",
                         "That needs version 1.3 of the extension, and the role pgraft_admin."),
                 ]
@@ -56,7 +56,7 @@ internal sealed class LoginComparison
                     source => Differences(
                         source, [.. server.Value.Where(f => f.Source == source)],
                         [.. model.Value!.Where(f => f.Source == source)], $"node {model.Key}")
-                    .Select(text => Finding(
+                    .Select(text => FindingRow.Of(
                         server.Key, "warning", source, text,
                         source is Hba or Ident ? AdviceOnRules : AdviceOnTls))));
     }
@@ -91,14 +91,4 @@ internal sealed class LoginComparison
             ? [.. found[..MostPerFile], $"and {found.Length - MostPerFile} more differences"]
             : found;
     }
-
-    private static JsonObject Finding(
-        int nodeId, string severity, string name, string text, string advice) => new()
-        {
-            ["node_id"] = nodeId,
-            ["severity"] = severity,
-            ["name"] = name,
-            ["finding"] = text,
-            ["advice"] = advice,
-        };
 }

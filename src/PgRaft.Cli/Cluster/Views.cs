@@ -153,16 +153,11 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             var activity = cluster.Activity?.NodeId == id ? cluster.Activity : null;
             return
             [
-                new JsonObject
-                {
-                    ["node_id"] = id,
-                    ["severity"] = "unknown",
-                    ["name"] = "server",
-                    ["finding"] = $"it was not checked: {activity?.Text ?? e.Message}",
-                    ["advice"] = activity is null
+                FindingRow.Of(
+                    id, "unknown", "server", $"it was not checked: {activity?.Text ?? e.Message}",
+                    activity is null
                         ? "Run \"pgraft check\" on its host."
-                        : "Let the server run until that is done. A restart begins a copy again.",
-                },
+                        : "Let the server run until that is done. A restart begins a copy again."),
             ];
         }
     }

@@ -2,6 +2,7 @@
 // files, because a server that has restarted without pgraft can say nothing.
 // Threading: one thread. Failure: CommandException if PostgreSQL's programs are missing.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Core.Failover;
 
@@ -36,15 +37,10 @@ internal static class IncludeCheck
                 ? ("notice", $"a template that replaces {main} would take pgraft's settings away",
                     $"Create {path} with the line: {line}")
             : null;
-        return found is not var (severity, finding, advice) ? null : new JsonObject
-        {
-            ["node_id"] = int.TryParse(
+        return found is not var (severity, finding, advice) ? null : FindingRow.Of(
+            int.TryParse(
                 ConfigText.Parse(Files.Read($"{server.Home}/{Configuration.FileName}"), own)
                     .GetValueOrDefault("pgraft.node_id"), out int id) ? id : null,
-            ["severity"] = severity,
-            ["name"] = Configuration.FileName,
-            ["finding"] = finding,
-            ["advice"] = advice,
-        };
+            severity, Configuration.FileName, finding, advice);
     }
 }

@@ -5,6 +5,7 @@
 // Threading: one thread. Failure: CommandException.
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
+using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Setup;
@@ -110,14 +111,9 @@ internal sealed partial class StopUnit(LocalServer server, Installation installa
     }
 
     /// <summary>For "pgraft check"; null = all is well.</summary>
-    public JsonObject? Finding() => Systemd.IsEnabled(Name) ? null : new JsonObject
-    {
-        ["node_id"] = Journal.Read(server)?.Membership.Member.NodeId,
-        ["severity"] = "notice",
-        ["name"] = unit,
-        ["finding"] = Lack,
-        ["advice"] = $"Run on each server's host: {Command}",
-    };
+    public JsonObject? Finding() => Systemd.IsEnabled(Name) ? null : FindingRow.Of(
+        Journal.Read(server)?.Membership.Member.NodeId, "notice", unit, Lack,
+        $"Run on each server's host: {Command}");
 
     [GeneratedRegex(@"\A[A-Za-z0-9][A-Za-z0-9:_.@\\-]*\.service\z")]
     private static partial Regex UnitName();

@@ -1,0 +1,18 @@
+// A finding that the program makes itself, in the form that "pgraft check" gives those of a server.
+// Threading: any. Failure: none.
+using System.Text.Json.Nodes;
+
+namespace PgRaft.Cli.Cluster;
+
+internal static class FindingRow
+{
+    public static JsonObject Of(
+        int? nodeId, string severity, string name, string text, string advice) => new()
+        {
+            ["node_id"] = nodeId,
+            ["severity"] = severity,
+            ["name"] = name,
+            ["finding"] = text,
+            ["advice"] = advice,
+        };
+}
