@@ -23,9 +23,11 @@ public sealed class PooledDriverTests : ClientTest
         await StartAsync(["libpq", "jdbc", "npgsql", "asyncpg", "node-postgres"]);
         await Sites[0].SqlAsync(Schema);
         await StartPoolerAsync(isNew: order == "write-prepared");
+        string[] strings = await StringsAsync();
+        await AwaitClientsAsync(strings);
         Task<string>[] writing =
         [
-            .. Clients.Zip(await StringsAsync(), async (client, text) =>
+            .. Clients.Zip(strings, async (client, text) =>
                 $"{client.Driver}: {await client.AskAsync(order, text)}"),
         ];
 
@@ -61,6 +63,7 @@ public sealed class PooledDriverTests : ClientTest
         await StartPoolerAsync(isNew: true);
         await Sites[0].ExpectAsync(0, $":{Sites[2].Port}/postgres?target", "uri", "--direct");
         string[] strings = await StringsAsync();
+        await AwaitClientsAsync(strings);
         await SwitchOverAsync(2);
 
         Assert.All(await AskAllAsync("node", strings), answer => Assert.EndsWith(": 2", answer));
@@ -90,6 +93,13 @@ public sealed class PooledDriverTests : ClientTest
         Assert.True(joined.Status == 0, joined.Output);
         await Sites[0].AwaitAsync(0, $":{pooler.Port}", "uri");
     }
+
+    // A driver's first connection loads its code and the system's authorities. On a busy machine
+    // that takes longer than the driver waits.
+    private async Task AwaitClientsAsync(string[] strings) => await Poll.UntilAsync(
+        "each client has connected once", () => AskAllAsync("node", strings),
+        answers => answers.All(answer => answer.EndsWith(": 1", StringComparison.Ordinal)),
+        TimeSpan.FromMinutes(2));
 
     private async Task<Site> PrimaryAsync()
     {
