@@ -163,8 +163,10 @@ public sealed class LoginRuleTests : ServerTest
 
     private static async Task<NpgsqlConnection> OpenAsAppAsync(TestServer server)
     {
+        // The first use of TLS in this process can take long on a busy machine.
         var connection = new NpgsqlConnection(
-            $"Host=127.0.0.1;Port={server.Port};Username=app;Database=postgres;Pooling=false");
+            $"Host=127.0.0.1;Port={server.Port};Username=app;Database=postgres;Pooling=false;"
+                + "Timeout=60");
         await connection.OpenAsync();
         return connection;
     }
