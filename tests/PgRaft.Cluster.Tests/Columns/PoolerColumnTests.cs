@@ -57,6 +57,9 @@ public sealed class PoolerColumnTests : ServerTest
     {
         var settings = server.ConnectionSettings;
         (settings.Username, settings.Password, settings.SslMode) = (role, "x", SslMode.Require);
+
+        // The first use of TLS in this process loads and compiles much.
+        settings.Timeout = 60;
         return TestServer.OpenAsync(settings.ConnectionString);
     }
 }
