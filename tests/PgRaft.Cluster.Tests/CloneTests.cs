@@ -26,7 +26,8 @@ public sealed class CloneTests : ServerTest
             "the note has the error",
             () => cluster.Servers[1].ScalarAsync<bool>(
                 "SELECT EXISTS (SELECT FROM pgraft.cluster WHERE node_id = 2 "
-                + "AND note ~ 'not be copied: pg_basebackup: .*unreadable.*Permission denied$')"));
+                + "AND note ~ 'not be copied: pg_basebackup: .*unreadable.*Permission denied$')"),
+            ManagedCluster.RejoinDeadline);
         Assert.Matches("(?m)^pg_basebackup: error: .*unreadable", standby.Log());
         File.Delete(unreadable);
         File.Delete(Path.Combine(standby.DirectoryBeside, "rejoin.failed"));

@@ -15,6 +15,10 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     public const string RuleForTests = "host all,replication all samenet trust\n";
 
     // Under load there may be no moment at which all standbys have everything.
+    /// <summary>A rewind or a copy runs many programs in a row, each slow on a busy machine.
+    /// </summary>
+    public static readonly TimeSpan RejoinDeadline = TimeSpan.FromMinutes(1);
+
     private static readonly TimeSpan MostLag = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan RestartLimit = TimeSpan.FromSeconds(60);
 
@@ -129,7 +133,7 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
                     """,
                     end, Servers.Servers.Select(s => s.NodeId).ToArray());
             },
-            count => count == others, deadline);
+            count => count == others, deadline ?? RejoinDeadline);
     }
 
     /// <summary>The primary, once all others follow it. It may change meanwhile.</summary>
