@@ -24,17 +24,24 @@
 #define MOST_PAUSE_MS 3600000
 #define PAUSE_TIMES 200
 #define POLL_MS 5
+#define END_LIMIT_MS 2000
 
 PG_FUNCTION_INFO_V1(pgraft_inspect_host);
 
 static pid_t child = 0;
 
-/* before_shmem_exit callback. */
+/*
+ * before_shmem_exit callback.  In a container the postmaster inherits orphans, and takes the death
+ * of one for a crash.  Only a disk that hangs outlasts the wait.
+ */
 static void
 end_child(int code, Datum arg)
 {
-	if (child != 0 && kill(child, SIGKILL) == 0 && !proc_exit_inprogress)
-		(void) waitpid(child, NULL, 0);
+	int64		end_ms = pgraft_boot_ms() + END_LIMIT_MS;
+
+	if (child != 0 && kill(child, SIGKILL) == 0)
+		while (waitpid(child, NULL, WNOHANG) == 0 && pgraft_boot_ms() < end_ms)
+			(void) WaitLatch(NULL, WL_TIMEOUT | WL_POSTMASTER_DEATH, POLL_MS, PG_WAIT_EXTENSION);
 	child = 0;
 }
 

@@ -64,11 +64,55 @@ public sealed class SupervisorTests : ServerTest
         }
         finally
         {
-            // All below it end with the first process of their namespace.
-            supervisor.Kill(entireProcessTree: true);
-            await supervisor.WaitForExitAsync(TestContext.Current.CancellationToken);
-            File.Delete(Path.Combine(server.DataDirectory, "postmaster.pid"));
+            await EndAsync(supervisor, server);
         }
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_worker_that_ends_during_an_inspection_leaves_no_orphan_to_the_postmaster()
+    {
+        Assert.SkipUnless(TestRun.IsRoot, "needs root to make a namespace");
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (primary, server) = (cluster.Servers[1], cluster.Servers[3]);
+        await server.StopAsync();
+
+        using var supervisor = Supervise(server, AsFirstProcess);
+        try
+        {
+            await Poll.UntilAsync("it answers", () => server.ScalarAsync<bool>("SELECT true"));
+
+            // The inspection reads that catalog. The lock reaches the standby with the next commit.
+            await using var holder = await primary.OpenAsync();
+            await using var command = holder.CreateCommand();
+            command.CommandText = "BEGIN; LOCK pg_depend";
+            await command.ExecuteNonQueryAsync(TestContext.Current.CancellationToken);
+            await primary.ExecuteAsync("INSERT INTO probe VALUES (1)");
+            await Poll.UntilAsync(
+                "an inspection waits",
+                () => server.ScalarAsync<bool>("SELECT bool_or(NOT granted) FROM pg_locks"),
+                TimeSpan.FromSeconds(90));
+            int worker = await ServerProcesses.ChildOfAsync(
+                ServerProcesses.ChildrenOf(supervisor.Id).Single(), "pgraft cluster worker");
+
+            await Command.RunAsync("kill", "-TERM", $"{worker}");
+
+            await server.WaitForLogAsync(@"(?s)has stopped.*has stopped.*node 3 is running");
+            Assert.DoesNotContain("terminating any other active server processes", server.Log());
+        }
+        finally
+        {
+            await EndAsync(supervisor, server);
+        }
+    }
+
+    // All below it end with the first process of their namespace.
+    private static async Task EndAsync(Process supervisor, TestServer server)
+    {
+        supervisor.Kill(entireProcessTree: true);
+        await supervisor.WaitForExitAsync(TestContext.Current.CancellationToken);
+        File.Delete(Path.Combine(server.DataDirectory, "postmaster.pid"));
     }
 
     private static async Task<string> StateAsync(ManagedCluster cluster) => string.Concat(
