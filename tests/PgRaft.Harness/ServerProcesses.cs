@@ -144,9 +144,8 @@ internal static class ServerProcesses
                 thread => thread.Words[0]);
     }
 
-    private static bool IsWorker(int pid) => TitleOf(pid) is var title
-        && title.Contains("pgraft", StringComparison.Ordinal)
-        && !title.Contains(AskerTitle, StringComparison.Ordinal);
+    private static bool IsWorker(int pid) =>
+        TitleOf(pid).Contains("pgraft cluster worker", StringComparison.Ordinal);
 
     private static bool HasInTitle(int pid, string text) =>
         TitleOf(pid).Contains(text, StringComparison.Ordinal);
