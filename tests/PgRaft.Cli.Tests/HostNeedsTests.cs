@@ -105,16 +105,24 @@ public sealed class HostNeedsTests : ProgramTest
     public async Task A_thousand_databases_are_inspected_in_seconds()
     {
         var (site, _) = await NewClusterAsync();
-        await site.SqlAsync($"""
-            COPY (SELECT 'CREATE DATABASE d' || n || ';' FROM generate_series(1, 1000) n)
-            TO PROGRAM '{TestRun.BinDirectory}/psql -qX -h 127.0.0.1 -p {site.Port} postgres'
-            """);
+        for (int first = 1; first <= 1000; first += 50)
+        {
+            await site.SqlAsync($"""
+                COPY (SELECT 'CREATE DATABASE d' || generate_series({first}, {first + 49}) || ';')
+                TO PROGRAM '{TestRun.BinDirectory}/psql -qX -h 127.0.0.1 -p {site.Port} postgres'
+                """);
+        }
+
         await site.SqlAsync("SELECT pgraft.inspect_host()");
 
         var clock = Stopwatch.StartNew();
         Assert.Equal("t", await site.SqlAsync("SELECT pgraft.inspect_host()"));
+        clock.Stop();
 
         TestContext.Current.TestOutputHelper!.WriteLine($"1,000 databases: {clock.Elapsed}");
+        Assert.Equal("1003", await site.SqlAsync("SELECT count(*) FROM pg_database"));
+
+        // Up to here the longest pause, an hour, keeps the cost at half a percent.
         Assert.InRange(clock.Elapsed.TotalSeconds, 0, 18);
     }
 }
