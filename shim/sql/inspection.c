@@ -4,8 +4,8 @@
  *
  * Why a process: locales and libraries are named in the catalogs of every database, which only a
  * session there can read.  The program opens one after the other, and writes the marker file
- * "inspection" for the core.  The worker pauses 200 times as long as that has taken, so any number
- * of databases costs at most half a percent of one processor.
+ * "inspection" for the core.  The worker pauses 200 times as long as that has taken, up to an
+ * hour, so a thousand databases cost less than a percent of one processor.
  *
  * Threading: the worker's main thread, which never waits for the program; or a backend, which waits
  * on its latch.

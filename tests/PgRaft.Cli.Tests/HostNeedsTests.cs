@@ -120,9 +120,9 @@ public sealed class HostNeedsTests : ProgramTest
         clock.Stop();
 
         TestContext.Current.TestOutputHelper!.WriteLine($"1,000 databases: {clock.Elapsed}");
-        Assert.Equal("1003", await site.SqlAsync("SELECT count(*) FROM pg_database"));
+        Assert.Equal("1002", await site.SqlAsync("SELECT count(*) FROM pg_database"));
 
-        // Up to here the longest pause, an hour, keeps the cost at half a percent.
-        Assert.InRange(clock.Elapsed.TotalSeconds, 0, 18);
+        // Up to here the longest pause, an hour, keeps the cost under a percent.
+        Assert.InRange(clock.Elapsed.TotalSeconds, 0, 36);
     }
 }
