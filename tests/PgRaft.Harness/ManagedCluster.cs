@@ -14,11 +14,11 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
     /// <summary>The line of pg_hba.conf by which tests log in.</summary>
     public const string RuleForTests = "host all,replication all samenet trust\n";
 
-    // Under load there may be no moment at which all standbys have everything.
     /// <summary>A rewind or a copy runs many programs in a row, each slow on a busy machine.
     /// </summary>
     public static readonly TimeSpan RejoinDeadline = TimeSpan.FromMinutes(1);
 
+    // Under load there may be no moment at which all standbys have everything.
     private static readonly TimeSpan MostLag = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan RestartLimit = TimeSpan.FromSeconds(60);
 
