@@ -6,6 +6,15 @@ namespace PgRaft.Cli.Tests;
 
 public sealed class InputTests
 {
+    [Fact]
+    public void Only_a_password_that_cannot_be_guessed_is_hashed_in_one_round()
+    {
+        Assert.StartsWith(
+            "SCRAM-SHA-256$1:", Cluster.ReplicationLogin.VerifierOf(JoinToken.NewPassword()));
+        Assert.StartsWith("SCRAM-SHA-256$4096:", Cluster.ReplicationLogin.VerifierOf("decade"));
+        Assert.StartsWith("SCRAM-SHA-256$4096:", Cluster.ReplicationLogin.VerifierOfNobody());
+    }
+
     [Theory]
     [InlineData("90s", 90)]
     [InlineData(" 10 Min ", 600)]

@@ -61,7 +61,6 @@ internal sealed partial class ProgramSetup
         await server.RestartAsync();
         string printed = await RunAsync(server, 0, [.. init, "--json"]);
         string token = (string)JsonNode.Parse(printed.Split('\n')[0])!["token"]!;
-        await CheapLogin.SetAsync(server);
         return new ProgramSetup(server, [.. wanted.Keys], token);
     }
 

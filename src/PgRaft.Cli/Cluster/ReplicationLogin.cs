@@ -11,7 +11,8 @@ internal sealed record ReplicationLogin(string Password)
 {
     public const string Role = "pgraft_replicator";
 
-    private const int Iterations = 4096;
+    // PostgreSQL's number of rounds.
+    private const int UsualRounds = 4096;
 
     /// <summary>Any host will do: with channel binding libpq sends the password to none.</summary>
     public string PasswordLine => $"*:*:*:{Role}:{Password}\n";
@@ -33,19 +34,27 @@ internal sealed record ReplicationLogin(string Password)
         + "connect_timeout=10 keepalives_idle=10 keepalives_interval=5 keepalives_count=6";
 
     /// <summary>What PostgreSQL stores of a password (RFC 5803), so that no log gets the password.
+    /// Rounds slow down the guessing of a password, and every login, also those of a failover. 256
+    /// random bits cannot be guessed, so a password of the form that pgraft makes gets one round.
     /// </summary>
-    public static string VerifierOf(string password)
-    {
-        byte[] salt = RandomNumberGenerator.GetBytes(16);
-        byte[] salted = Rfc2898DeriveBytes.Pbkdf2(
-            Encoding.UTF8.GetBytes(password), salt, Iterations, HashAlgorithmName.SHA256,
-            SHA256.HashSizeInBytes);
-        byte[] storedKey = SHA256.HashData(HMACSHA256.HashData(salted, "Client Key"u8));
-        byte[] serverKey = HMACSHA256.HashData(salted, "Server Key"u8);
-        return $"SCRAM-SHA-256${Iterations}:{Convert.ToBase64String(salt)}"
-            + $"${Convert.ToBase64String(storedKey)}:{Convert.ToBase64String(serverKey)}";
-    }
+    public static string VerifierOf(string password) => VerifierOf(
+        password, password.Length == 64 && password.All(char.IsAsciiHexDigit) ? 1 : UsualRounds);
+
+    /// <summary>It looks like a user's, and no password is known for it.</summary>
+    public static string VerifierOfNobody() => VerifierOf(JoinToken.NewPassword(), UsualRounds);
 
     public Session Open(Endpoint server, int seconds) =>
         Session.Open(server, Role, Password, seconds);
+
+    private static string VerifierOf(string password, int rounds)
+    {
+        byte[] salt = RandomNumberGenerator.GetBytes(16);
+        byte[] salted = Rfc2898DeriveBytes.Pbkdf2(
+            Encoding.UTF8.GetBytes(password), salt, rounds, HashAlgorithmName.SHA256,
+            SHA256.HashSizeInBytes);
+        byte[] storedKey = SHA256.HashData(HMACSHA256.HashData(salted, "Client Key"u8));
+        byte[] serverKey = HMACSHA256.HashData(salted, "Server Key"u8);
+        return $"SCRAM-SHA-256${rounds}:{Convert.ToBase64String(salt)}"
+            + $"${Convert.ToBase64String(storedKey)}:{Convert.ToBase64String(serverKey)}";
+    }
 }

@@ -4,7 +4,6 @@
 using System.Text;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Pooler;
 
@@ -23,7 +22,7 @@ internal sealed class PgBouncerFiles(PoolerSettings settings, string home, Versi
 
     private static readonly Version FirstWithPreparedStatements = new(1, 21);
 
-    private readonly string _noPassword = ReplicationLogin.VerifierOf(JoinToken.NewPassword());
+    private readonly string _noPassword = ReplicationLogin.VerifierOfNobody();
     private readonly SortedSet<string> _everKnown = new(StringComparer.Ordinal);
     private PoolerLogins? _written;
 
