@@ -101,6 +101,19 @@ public sealed class HostNeedsTests : ProgramTest
     }
 
     [Fact]
+    public async Task An_inspection_that_fails_is_not_taken_for_one_without_findings()
+    {
+        var (site, _) = await NewClusterAsync();
+        const string Unknown = "its host was not inspected just now";
+        Assert.DoesNotContain(Unknown, (await site.TryRunAsync(["check"])).Output);
+
+        await site.SqlAsync(
+            $"COPY (SELECT) TO PROGRAM 'cd {site.Home} && rm inspection && mkdir -p inspection/x'");
+
+        await site.ExpectAsync(6, Unknown, "check");
+    }
+
+    [Fact]
     [Trait("Category", "long")]
     public async Task A_thousand_databases_are_inspected_in_seconds()
     {

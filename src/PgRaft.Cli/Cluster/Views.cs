@@ -13,6 +13,9 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         FROM pgraft.settings_check WHERE severity IS NOT NULL
         """;
 
+    private const string HasInspectionFailed =
+        "current_setting('pgraft.manage_replication')::boolean AND NOT pgraft.inspect_host()";
+
     // A reload only logs these, and the next start has them. A value that waits for a restart
     // "could not be applied" too. Only a superuser may read the files.
     private const string FileErrors = """
@@ -141,12 +144,13 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                 ? $"{Findings} UNION ALL {FileErrors} UNION ALL {IgnoredLibraries}"
                 : Findings;
             logins.Read(id, session);
-            if (session.MayCall("pgraft.inspect_host"))
-            {
-                session.Value("pgraft.inspect_host()");
-            }
-
-            return session.Rows(query, id).Select(row => row!.DeepClone());
+            bool hasFailed = session.MayCall("pgraft.inspect_host")
+                && session.IsTrue(HasInspectionFailed);
+            var rows = session.Rows(query, id).Select(row => row!.DeepClone());
+            return !hasFailed ? rows : rows.Append(FindingRow.Of(
+                id, "unknown", "successor",
+                "its host was not inspected just now, so locales and libraries may have changed",
+                "The server's log has the reason. Run \"pgraft check\" again."));
         }
         catch (CommandException e)
         {
