@@ -15,6 +15,7 @@
 . "$PGRAFT_ROOT/build/apt.sh"
 . "$PGRAFT_ROOT/tests/hosts/images.sh"
 . "$PGRAFT_ROOT/tests/hosts/hosts.sh"
+. "$PGRAFT_ROOT/tests/hosts/load.sh"
 . "$PGRAFT_ROOT/tests/hosts/steps.sh"
 . "$PGRAFT_ROOT/tests/hosts/adoption.sh"
 
@@ -112,6 +113,7 @@ main()
     WORK=$(mktemp -d /var/tmp/pgraft-hosts.XXXXXX)
     trap finish EXIT
     install_missing_tools
+    build_drivers
     for codename in "$@"; do
         run_release "$codename"
     done

@@ -120,28 +120,6 @@ create_shop()
     sql 1 "SET ROLE shop; CREATE TABLE orders (id serial)" -d shop
 }
 
-# One session through the pooler of host 5, which ends at its first error and has no timeouts.
-start_load()
-{
-    local uri
-    uri=$(on 1 'pgraft uri shop' | tail -n 1)
-    on 5 'rm -f /run/enough; cat >/run/load <<<"$1"' "
-        while [ ! -e /run/enough ]; do echo 'INSERT INTO orders DEFAULT VALUES RETURNING id;'; sleep 0.1; done |
-            PGUSER=shop PGPASSWORD=secret psql -qAtX -v ON_ERROR_STOP=1 '$uri' >/run/orders 2>/run/errors"
-    run 5 'systemd-run --collect --unit=load bash /run/load'
-    await 60 on 5 '[ -s /run/orders ]'
-}
-
-finish_load()
-{
-    run 5 'cat /run/errors; systemctl is-active load'
-    on 5 'touch /run/enough'
-    await 60 on 5 '! systemctl is-active load'
-    run 5 'cat /run/errors; [ ! -s /run/errors ]'
-    on 5 'cat /run/orders' >>"$WORK/acknowledged"
-    require_all_orders
-}
-
 switchovers_of()
 {
     on "$1" 'journalctl -t pgraft -o cat | grep -c "is the primary now"' || :
@@ -288,6 +266,7 @@ step_a_pooler_is_set_up_on_the_host_of_an_application()
     host_new 5
     install_package 5
     run 5 "pg_dropcluster --stop $MAJOR main"
+    admit_drivers
     run 5 "pgraft join 10.0.1.11 --token $(join_of docs/replicas.md --replica | grep -oP -- '--token \K\S+') \
         --pooler --pool-mode transaction"
     await 60 on 1 'pgraft uri shop --for node-postgres | grep 10.0.1.15:6432'
