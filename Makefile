@@ -243,10 +243,10 @@ run_tests = @$(TOP)/build/test-tools.sh $(1) && $(TOP)/build/setup.sh && \
 test: ## run the tests for every day, in 5 minutes (TIER="unit abi" runs some tiers)
 	$(call run_tests,everyday)
 
-test-all: ## run all other kinds of tests, a core of them on PostgreSQL 14 to 18, and verify, in 40 minutes
+test-all: ## run all other kinds of tests, a core of them on PostgreSQL 14 and 18, and verify, in 30 minutes
 	$(call run_tests,slow)
 
-test-release: ## before a release: the same checks with more seeds, sizes, versions and ways to install, in 25 minutes
+test-release: ## before a release: rarer cases, and more seeds, sizes, versions and ways to install, in 40 minutes
 	$(call run_tests,release)
 
 test-long: ## limits on time, and tests that take minutes each: idle memory and CPU, twenty failovers and starts, frozen leaders, large states, ten minutes of load at each distance and while members change, a power failure at every sync; not chaos, fault-runs

@@ -5,13 +5,14 @@
 # A tier is a test project, tests/PgRaft.NAME.Tests, by its lower-case name, or a script,
 # tests/NAME/run.sh.  Of the tier `cluster`, `make test` runs the cases in tests/everyday.txt; of the
 # others, all without the trait Category=slow.  `make test-all` runs the rest, and the other tiers.
-# Of that rest, `make test-release` takes over what has Category=release in one of RELEASE_TIERS: the
-# same checks with more seeds or sizes.  Only `make test-long` runs the tests with Category=long.
+# Of that rest, `make test-release` takes over what has Category=release in one of RELEASE_TIERS: more
+# seeds or sizes, and the rarer cases of what seldom changes.  Only `make test-long` runs the tests
+# with Category=long.
 
 # In each lane, tiers run in this order.
 readonly EVERYDAY_TIERS=(regress abi unit cli engine server cluster)
 readonly SLOW_TIERS=(unit engine server cluster cli chaos upgrade versions packages build verify)
-readonly RELEASE_TIERS=(unit engine cluster chaos versions packages)
+readonly RELEASE_TIERS=(unit engine cluster chaos upgrade versions packages)
 readonly LONG_TIERS=(unit engine cluster cli)
 
 # These have no timer that a busy processor could make late, and run in a lane of their own beside the
@@ -23,9 +24,9 @@ readonly BACKGROUND_TIERS=(regress abi unit packages build verify)
 # shellcheck disable=SC2034
 readonly EVERYDAY_MINUTES=5
 # shellcheck disable=SC2034
-readonly SLOW_MINUTES=40
+readonly SLOW_MINUTES=30
 # shellcheck disable=SC2034
-readonly RELEASE_MINUTES=25
+readonly RELEASE_MINUTES=40
 
 # word, list...
 is_among()
@@ -87,8 +88,8 @@ arguments_of_tier()
 {
     case $1,$2 in
         slow,versions) printf '%s\n' --core ;;
-        slow,packages) printf '%s\n' package rpm ;;
-        release,packages) printf '%s\n' clone archive ;;
+        slow,packages) printf '%s\n' rpm ;;
+        release,packages) printf '%s\n' package clone archive ;;
     esac
 }
 

@@ -102,16 +102,20 @@ needs_stage()
 # Gets what a tier needs besides its own project.
 prepare_tier()
 {
+    local -a arguments
     needs_stage "$1" || return 0
     PGRAFT_BINDIR=$(once stage stage_this_release) || return
     export PGRAFT_BINDIR
     case $1 in
         upgrade)
-            PGRAFT_NEXT_BINDIR=$(stage_release next) || return
-            PGRAFT_PREVIOUS_BINDIR=$(stage_release previous) || return
+            [ "$set_of_tests" = slow ] || PGRAFT_NEXT_BINDIR=$(stage_release next) || return
+            [ "$set_of_tests" = release ] || PGRAFT_PREVIOUS_BINDIR=$(stage_release previous) || return
             export PGRAFT_NEXT_BINDIR PGRAFT_PREVIOUS_BINDIR
             ;;
-        versions) once stage-versions nice "$PGRAFT_ROOT/tests/versions/run.sh" --stage >/dev/null ;;
+        versions)
+            mapfile -t arguments < <(arguments_of_tier "$set_of_tests" versions)
+            once stage-versions nice "$PGRAFT_ROOT/tests/versions/run.sh" ${arguments[@]+"${arguments[@]}"} --stage >/dev/null
+            ;;
     esac
 }
 

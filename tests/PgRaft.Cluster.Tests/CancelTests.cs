@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class CancelTests : ServerTest
 {
     // More than a socket holds, so that the end of it waits for the worker.

@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class CancelledWritesTests : ServerTest, IClassFixture<NoQuorumTests.Remnant>
 {
     private const string Cancel = "pg_cancel_backend";

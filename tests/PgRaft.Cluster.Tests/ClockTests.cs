@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class ClockTests : ServerTest
 {
     private static readonly TimeSpan Jump = TimeSpan.FromHours(1);

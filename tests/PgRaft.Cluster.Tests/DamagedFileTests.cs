@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class DamagedFileTests : ServerTest, IClassFixture<DamagedFileTests.Snapshotted>
 {
     private const int TailBytes = 4096;

@@ -7,6 +7,7 @@ using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class EmptiedFounderTests : ServerTest
 {
     [Fact]

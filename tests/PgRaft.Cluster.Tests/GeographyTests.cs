@@ -18,6 +18,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class GeographyTests : ServerTest
 {
     private const double Loss = 0.001;
@@ -37,9 +38,9 @@ public sealed class GeographyTests : ServerTest
     // The guide: less than 10 ms, 10 to 50 ms, more than 50 ms.
     [Theory]
     [Trait("Category", "timed")]
-    [InlineData(10, 1000, Traits = ["Category", "release"])]
+    [InlineData(10, 1000)]
     [InlineData(50, 2000)]
-    [InlineData(150, 5000, Traits = ["Category", "release"])]
+    [InlineData(150, 5000)]
     public async Task A_steady_load_over_a_distance_sees_no_election(
         int oneWayMs, int electionTimeoutMs)
     {

@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class HealedPartitionTests : ServerTest
 {
     private const int Size = 3;

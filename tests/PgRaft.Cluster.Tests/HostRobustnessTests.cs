@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class HostRobustnessTests : ServerTest
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);

@@ -9,6 +9,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class HungDiskTests : ServerTest
 {
     private const int SomeWrites = 100;

@@ -12,6 +12,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class InterruptedTransferTests : ServerTest
 {
     private const int Keys = 10_500;

@@ -11,6 +11,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class LargeStateTests : ServerTest
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);

@@ -13,6 +13,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class LongAdditionTests : ServerTest
 {
     // With a flush for each: six seconds at least, however fast the machine is.

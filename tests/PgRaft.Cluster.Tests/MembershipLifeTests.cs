@@ -7,6 +7,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class MembershipLifeTests : ServerTest
 {
     [Fact]

@@ -14,6 +14,7 @@ using PgRaft.Histories;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class MembershipUnderLoadTests : ServerTest
 {
     // An election takes the random timeout, at most twice pgraft.election_timeout, and the votes.

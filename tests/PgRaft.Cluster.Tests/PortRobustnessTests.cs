@@ -15,6 +15,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class PortRobustnessTests : ServerTest, IClassFixture<PortRobustnessTests.Serving>
 {
     private const int IdleConnections = 200;

@@ -8,6 +8,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class RefusedMembershipTests : ServerTest
 {
     private const int Megabyte = 1024 * 1024;

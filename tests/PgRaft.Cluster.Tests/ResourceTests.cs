@@ -6,6 +6,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class ResourceTests : ServerTest, IClassFixture<SharedCluster>
 {
     private const long ResidentLimitBytes = 40L * 1024 * 1024;

@@ -12,6 +12,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class SeedFailoverTests : ServerTest
 {
     private const int Size = 3;

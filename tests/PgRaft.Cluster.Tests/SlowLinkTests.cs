@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class SlowLinkTests : ServerTest
 {
     private const int LargestBytes = 16 * 1024 * 1024;

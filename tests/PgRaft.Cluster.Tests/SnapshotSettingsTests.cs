@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Harness;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class SnapshotSettingsTests : ServerTest
 {
     private const int SegmentBytes = 16 * 1024 * 1024;
@@ -17,9 +18,9 @@ public sealed class SnapshotSettingsTests : ServerTest
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     [Theory]
-    [InlineData(10_000, 1_000, 26_000, 1_500, Traits = ["Category", "release"])]
+    [InlineData(10_000, 1_000, 26_000, 1_500)]
     [InlineData(5_000, 500, 13_000, 3_000)]
-    [InlineData(100_000, 10_000, 125_000, 250, Traits = ["Category", "release"])]
+    [InlineData(100_000, 10_000, 125_000, 250)]
     public async Task The_log_is_as_long_as_the_settings_say(
         int interval, int kept, int entries, int valueBytes)
     {

@@ -13,6 +13,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed partial class StatusPageAccessTests : StatusPageTest
 {
     // WCAG 2.2, 1.4.3 and 1.4.11.

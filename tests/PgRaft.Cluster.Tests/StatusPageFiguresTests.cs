@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class StatusPageFiguresTests : StatusPageTest
 {
     // Wherever they are: a list or a table of another id is found, too.

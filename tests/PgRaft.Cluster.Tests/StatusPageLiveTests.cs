@@ -13,6 +13,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed partial class StatusPageLiveTests : StatusPageTest
 {
     private const int Points = 3;

@@ -11,6 +11,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class StatusPageMembersTests : StatusPageTest
 {
     private const int Puts = 7;

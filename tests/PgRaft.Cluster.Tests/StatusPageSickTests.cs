@@ -12,6 +12,7 @@ using PgRaft.Cluster.Tests.Support;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed partial class StatusPageSickTests : StatusPageTest
 {
     private const string Unknown = "not known here";

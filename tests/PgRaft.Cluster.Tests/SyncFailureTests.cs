@@ -8,6 +8,7 @@ using PgRaft.Cluster.Tests.Harness;
 namespace PgRaft.Cluster.Tests;
 
 [Trait("Category", "slow")]
+[Trait("Category", "release")]
 public sealed class SyncFailureTests : ServerTest
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -10,6 +10,7 @@ using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
+[Trait("Category", "release")]
 public sealed class ToldAnswersTests : ServerTest
 {
     // What tests/abi/told_core.c says of the time before.

@@ -9,6 +9,7 @@ using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Upgrade.Tests;
 
+[Trait("Category", "release")]
 public sealed class MixedClusterTests : ServerTest
 {
     private const int Old = 1;

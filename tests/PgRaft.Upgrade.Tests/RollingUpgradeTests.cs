@@ -11,6 +11,7 @@ using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Upgrade.Tests;
 
+[Trait("Category", "release")]
 public sealed class RollingUpgradeTests : ServerTest
 {
     private const string Page = "docs/installation.md";

@@ -51,7 +51,7 @@ test_every_way_to_install_is_tested_either_with_each_change_or_before_a_release(
     succeed tree/build/test.sh --slow --tier packages
     succeed tree/build/test.sh --release --tier packages
     succeed tree/build/test.sh --tier packages
-    [ "$(xargs <ways)" = '[package rpm] [clone archive] []' ] || fail "ran: $(cat ways)"
+    [ "$(xargs <ways)" = '[rpm] [package clone archive] []' ] || fail "ran: $(cat ways)"
 }
 
 # The three test programs are not there; what matters is how they are built, and what `verify` is told.

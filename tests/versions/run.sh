@@ -2,14 +2,13 @@
 # Proves pgraft on the major versions of PostgreSQL that the other tests do not run on.
 #
 #   tests/versions/run.sh [VERSION]...     (default: all supported ones but PG_CONFIG's)
-#   tests/versions/run.sh --core           all of those, with fewer tests
-#   tests/versions/run.sh --stage          only installs them, and builds the shim for each
+#   tests/versions/run.sh --core           the oldest and the newest, with fewer tests
+#   tests/versions/run.sh [--core] --stage only installs them, and builds the shim for each
 #
 # On each: the shim builds without a warning, a private copy of PostgreSQL loads it, the SQL tier is
 # green, and so are the tests on real servers that are marked with the category `versions`.  With
-# --core, those of roles.txt run instead, and on the oldest and the newest version also those of
-# core.txt.  Then members of several versions form one cluster, and one of them is upgraded with
-# pg_upgrade.
+# --core, those of core.txt run instead.  Then members of several versions form one cluster, and one
+# of them is upgraded with pg_upgrade.
 #
 # Two versions at a time, because most of a test is waiting.  With PGRAFT_BINDIR the core library and the
 # test projects must be built.  What each version printed is in
@@ -44,7 +43,9 @@ main_version()
 # Those that take longest first.
 other_versions()
 {
-    printf '%s\n' "${SUPPORTED[-1]}" "${SUPPORTED[@]:0:${#SUPPORTED[@]}-1}" | grep -vx "$(main_version)"
+    local count=$((${#SUPPORTED[@]} - 1))
+    [ -z "$is_core" ] || count=1
+    printf '%s\n' "${SUPPORTED[-1]}" "${SUPPORTED[@]:0:count}" | grep -vx "$(main_version)"
 }
 
 build_once()
@@ -79,22 +80,20 @@ stage_version()
     printf 'staged: %s\n' "$PGRAFT_BINDIR"
 }
 
-# version: which tests on real servers run on it, a word a line, for xunit.
-cases_of()
+# Which tests on real servers run, a word a line, for xunit.
+chosen_cases()
 {
     if [ -z "$is_core" ]; then
         printf '%s\n' -trait Category=versions
         return
     fi
-    options_for_listed -method "$PGRAFT_ROOT/tests/versions/roles.txt"
-    ! is_among "$1" "${SUPPORTED[0]}" "${SUPPORTED[-1]}" ||
-        options_for_listed -method "$PGRAFT_ROOT/tests/versions/core.txt"
+    options_for_listed -method "$PGRAFT_ROOT/tests/versions/core.txt"
 }
 
 test_version()
 {
     local -a cases
-    mapfile -t cases < <(cases_of "$1")
+    mapfile -t cases < <(chosen_cases)
     stage_version "$1" || return
     "$PGRAFT_ROOT/tests/regress/run.sh" || :
     run_tests PgRaft.Cluster.Tests "${cases[@]}" -trait- Category=long
