@@ -107,8 +107,8 @@ public sealed class HostNeedsTests : ProgramTest
         const string Unknown = "its host was not inspected just now";
         Assert.DoesNotContain(Unknown, (await site.TryRunAsync(["check"])).Output);
 
-        await site.SqlAsync(
-            $"COPY (SELECT) TO PROGRAM 'cd {site.Home} && rm inspection && mkdir -p inspection/x'");
+        string file = $"{site.Home}/raft/inspection";
+        await site.SqlAsync($"COPY (SELECT) TO PROGRAM 'rm {file}; mkdir -p {file}/x'");
 
         await site.ExpectAsync(6, Unknown, "check");
     }

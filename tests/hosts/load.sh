@@ -6,7 +6,7 @@ readonly DRIVERS=(libpq jdbc npgsql asyncpg node-postgres)
 
 build_drivers()
 {
-    TIER=cli "$PGRAFT_ROOT/build/test-tools.sh" long
+    TIER=long "$PGRAFT_ROOT/build/test-tools.sh" long
     RunAnalyzers=false dotnet build "$PGRAFT_ROOT/tests/PgRaft.Cli.Tests" -c Release --nologo -v quiet >&2
 }
 
@@ -32,7 +32,7 @@ start_drivers()
     local driver order=write-prepared
     [ "$CODENAME" != bookworm ] || order='write'
     for driver in "${DRIVERS[@]}"; do
-        printf '%s %s %s\n' "$driver" "$order" "$(on 1 "pgraft uri shop --for $driver --json" | grep -oP '"uri": ?"\K[^"]*')"
+        printf '%s %s %s\n' "$driver" "$order" "$(on 1 "pgraft uri shop --for $driver 2>/dev/null")"
     done >"$WORK/drivers"
     sql "$(primary_host)" 'TRUNCATE written, enough' -d shop
     PGRAFT_DRIVERS=$WORK/drivers timeout 1200 ip netns exec "$NETWORK-5" \
