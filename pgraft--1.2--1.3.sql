@@ -47,7 +47,10 @@ DECLARE
 	secret_file text := current_setting('pgraft.cluster_secret_file');
 	ident_file text := current_setting('ident_file');
 BEGIN
-	PERFORM pgraft.require_token();
+	-- A backup saves the settings too.
+	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND rolsuper) THEN
+		PERFORM pgraft.require_token();
+	END IF;
 	RETURN json_build_object(
 		'cluster', current_setting('pgraft.cluster_id'),
 		'system_id', (SELECT system_identifier::text FROM pg_control_system()),
@@ -416,3 +419,44 @@ REVOKE ALL ON ROUTINE pgraft.get_poolers(), pgraft.get_pooler_logins(), pgraft.p
 GRANT EXECUTE ON FUNCTION pgraft.get_poolers() TO pgraft_monitor;
 GRANT SELECT ON pgraft.poolers TO pgraft_monitor;
 GRANT EXECUTE ON ROUTINE pgraft.pause_poolers(interval), pgraft.hold_restart(boolean, boolean) TO pgraft_admin;
+
+-- Backups.  The program reads and writes this row.  It is in a table, and not in the cluster's
+-- state, because the options have secrets, and the history shows every change of that state.
+
+CREATE TABLE pgraft.backup_plan (
+	repository text NOT NULL,
+	every interval NOT NULL,
+	keep interval NOT NULL,
+	last_backup_at timestamptz,
+	restorable_from timestamptz,
+	failed_at timestamptz,
+	failure text,
+	verified_at timestamptz,
+	verify_failure text,
+	program text NOT NULL,
+	options text NOT NULL,
+	cluster_mark text NOT NULL
+);
+CREATE UNIQUE INDEX backup_plan_has_one_row ON pgraft.backup_plan ((true));
+COMMENT ON TABLE pgraft.backup_plan IS 'where and how often backups are made, and how the last ones have ended';
+
+-- So that "pgraft backup setup" and "pgraft check" can ask every host.
+CREATE FUNCTION pgraft.try_repository() RETURNS text
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	bindir text := (SELECT setting FROM pg_config WHERE name = 'BINDIR');
+BEGIN
+	EXECUTE format('COPY (SELECT WHERE false) TO PROGRAM %L', format(
+		'''%s/pgraft'' for-server 1 try-repository data_directory=.', replace(bindir, '''', '''\''''')));
+	RETURN nullif(pg_read_file(
+		regexp_replace(current_setting('pgraft.cluster_secret_file'), '[^/]*$', 'pgbackrest/problem')), '');
+END
+$$;
+COMMENT ON FUNCTION pgraft.try_repository() IS 'why this host does not reach the backups; null if it does';
+
+REVOKE ALL ON pgraft.backup_plan FROM PUBLIC;
+REVOKE ALL ON FUNCTION pgraft.try_repository() FROM PUBLIC;
+GRANT SELECT (repository, every, keep, last_backup_at, restorable_from, failed_at, failure, verified_at, verify_failure)
+	ON pgraft.backup_plan TO pgraft_monitor;
+GRANT UPDATE (verified_at, verify_failure) ON pgraft.backup_plan TO pgraft_admin;
+GRANT EXECUTE ON FUNCTION pgraft.try_repository() TO pgraft_admin;

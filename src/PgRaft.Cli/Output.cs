@@ -10,6 +10,7 @@ internal sealed class Output(bool isJson)
     private const string ClearLine = "\r\e[K";
     private const int ProgressLineMs = 10_000;
 
+    private bool _dropsResults;
     private bool _hasOpenLine;
     private long _lastLineMs = Environment.TickCount64;
 
@@ -23,10 +24,16 @@ internal sealed class Output(bool isJson)
     public static string Printable(string text) =>
         string.Concat(text.Select(c => char.IsControl(c) && c != '\n' ? ' ' : c));
 
+    /// <summary>For a command that is a part of another, which has the one result.</summary>
+    public Output WithoutResults() => new(isJson) { _dropsResults = true };
+
     public void Result(JsonNode json, string text)
     {
         CloseLine();
-        Console.Out.WriteLine(isJson ? json.ToJsonString() : Printable(text));
+        if (!_dropsResults)
+        {
+            Console.Out.WriteLine(isJson ? json.ToJsonString() : Printable(text));
+        }
     }
 
     public void ClearScreen()

@@ -48,8 +48,12 @@ internal static class TextTable
         _ => $"{bytes >> 30} GB",
     };
 
-    public static string Time(JsonNode? time) =>
-        $"{time?.GetValue<DateTimeOffset>().UtcDateTime:yyyy-MM-dd HH:mm:ss} UTC";
+    public static string Time(JsonNode? time) => Time(time?.GetValue<DateTimeOffset>());
+
+    public static string Time(DateTimeOffset? time) =>
+        $"{time?.UtcDateTime:yyyy-MM-dd HH:mm:ss} UTC";
+
+    public static string Time(DateTimeOffset time) => Time((DateTimeOffset?)time);
 
     private static string[] Padded(string[] cells)
     {

@@ -12,7 +12,7 @@ using static PgRaft.Cli.Input.Options;
 
 namespace PgRaft.Cli;
 
-internal sealed class Verbs(Output output)
+internal sealed partial class Verbs(Output output)
 {
     private const string Completion = """
         _pgraft() {
@@ -38,6 +38,7 @@ internal sealed class Verbs(Output output)
         }
 
         root.Add(LoginVerb());
+        Array.ForEach(BadDayVerbs(), root.Add);
         _examples[root] = ["init", "join 10.0.1.11 --token TOKEN", "status"];
         HelpWithExamples.Install(root, _examples);
         return root;
@@ -105,7 +106,7 @@ internal sealed class Verbs(Output output)
             g => Reinit.Run(SetupOptions.Of(g), Server(g), output),
             "reinit", "reinit --clone-command 'pgbackrest --stanza=db --pg1-path=%p restore'"),
         Verb(
-            "undo", "Take back an init, join, adopt or reinit that has not finished.", [],
+            "undo", "Take back an init, join, adopt, reinit or restore that has not finished.", [],
             g => Undo.Run(SetupOptions.Of(g), Server(g), output), "undo"),
     ];
 

@@ -5,6 +5,11 @@ namespace PgRaft.Cli.Tests;
 [Trait("Category", "slow")]
 public sealed class BackupToolTests : ProgramTest
 {
+    internal static string Program =>
+        ((string[])["", $"{TestRun.Top}/artifacts/tools"])
+            .Select(root => $"{root}/usr/bin/pgbackrest").FirstOrDefault(File.Exists)
+        ?? throw new FileNotFoundException("pgbackrest is missing: run build/test-tools.sh slow");
+
     [Fact]
     public async Task Servers_are_filled_from_a_repository_of_pgBackRest()
     {
@@ -40,14 +45,14 @@ public sealed class BackupToolTests : ProgramTest
         Assert.Equal("7", await third.SqlAsync("SELECT sum(i) FROM t"));
 
         await second.AwaitHealthyAsync();
-        await AssertCopiesItselfAsync(first, restore);
+        await first.SqlAsync($"ALTER SYSTEM SET pgraft.clone_command = '{restore}'");
+        await AssertCopiesItselfAsync(first);
         await second.AwaitHealthyAsync();
     }
 
     // With an empty backup_label its recovery cannot be finished, so it cannot be rewound.
-    private static async Task AssertCopiesItselfAsync(Site standby, string command)
+    internal static async Task AssertCopiesItselfAsync(Site standby)
     {
-        await standby.SqlAsync($"ALTER SYSTEM SET pgraft.clone_command = '{command}'");
         File.WriteAllText($"{standby.Data}/backup_label", "");
         await standby.SqlAsync("SELECT pg_promote(wait => false)");
         await Poll.UntilAsync(
@@ -64,12 +69,8 @@ public sealed class BackupToolTests : ProgramTest
     // The server's user may not be able to read the tree.
     private static async Task<string> PrepareToolAsync()
     {
-        const string Installed = "/usr/bin/pgbackrest";
-        string program =
-            File.Exists(Installed) ? Installed : $"{TestRun.Top}/artifacts/tools{Installed}";
-        Assert.True(File.Exists(program), "pgbackrest is missing: run build/test-tools.sh slow");
         string home = await TestRun.NewDirectoryAsync("backrest");
-        File.Copy(program, $"{home}/pgbackrest");
+        File.Copy(Program, $"{home}/pgbackrest");
         File.WriteAllText($"{home}/conf", $"""
             [global]
             repo1-path={home}/repo

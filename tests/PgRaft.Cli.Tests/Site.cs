@@ -36,6 +36,9 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     public string Address => place.Address;
 
+    /// <summary>NAME=VALUE, for each run of the program.</summary>
+    public string[] Variables { get; set; } = [];
+
     public string[] OnHost =>
         place.NetworkNamespace is { } name ? ["ip", "netns", "exec", name] : [];
 
@@ -50,9 +53,13 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     /// <summary>A running server without pgraft, whose table has the given number.</summary>
     public async Task CreateDatabaseAsync(
-        int? mark = 1, string settings = "", bool isLikeDebian = false)
+        int? mark = 1, string settings = "", bool isLikeDebian = false, bool isNew = false)
     {
-        await DataTemplate.CopyToAsync(Data);
+        await (isNew
+            ? Command.RunPostgresAsync(
+                "initdb", "-N", "-A", "trust", "-E", "UTF8", "--locale=C", "--wal-segsize=4", "-U",
+                TestRun.SuperUser, Data)
+            : DataTemplate.CopyToAsync(Data));
         File.AppendAllText(
             $"{Data}/postgresql.conf",
             $"port = {Port}\nunix_socket_directories = '@pgraft'\n"
@@ -80,7 +87,8 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     public Task<CommandResult> TryRunAsync(string[] arguments, params string[] environment) =>
         Command.TryRunAsync(
-            "env", [.. OnHost, "env", .. environment, Program, .. arguments, "-D", Config]);
+            "env",
+            [.. OnHost, "env", .. Variables, .. environment, Program, .. arguments, "-D", Config]);
 
     /// <summary>Returns all that it has printed.</summary>
     public async Task<string> ExpectAsync(int status, string text, params string[] arguments)

@@ -68,7 +68,7 @@ host_boot()
             mount -t tmpfs tmpfs /run
             SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 exec systemd-nspawn -q --boot --register=no --keep-unit \
                 -D $home/root -M host$1 --console=read-only --network-namespace-path=$home/net \
-                --resolv-conf=off --timezone=off --link-journal=no"
+                --resolv-conf=off --timezone=off --link-journal=no --bind=$WORK/shared:/mnt/backups"
     ) </dev/null >>"$home/console" 2>&1 &
     disown
     await 180 has_booted "$1"

@@ -20,13 +20,13 @@ image_sources()
 make_image()
 {
     local unit new=$IMAGE.new
-    [ ! -x "$IMAGE/usr/sbin/pgbouncer" ] || return 0
+    [ ! -x "$IMAGE/usr/bin/pgbackrest" ] || return 0
     say "hosts: making Debian $CODENAME with PostgreSQL $MAJOR, kept in $IMAGE"
     rm -rf -- "$new" "$IMAGE"
     mkdir -p "$(dirname "$IMAGE")"
     mirror_options >"$WORK/apt.conf"
     image_sources | unshare --mount mmdebstrap --quiet --mode=root --variant=apt --aptopt="$WORK/apt.conf" \
-        --dpkgopt=force-unsafe-io --include="systemd-sysv,dbus,sudo,procps,iproute2,pgbouncer,postgresql-$MAJOR" \
+        --dpkgopt=force-unsafe-io --include="systemd-sysv,dbus,sudo,procps,iproute2,pgbouncer,pgbackrest,postgresql-$MAJOR" \
         "$CODENAME" "$new" - >&2
 
     # Each host makes its own database.  Nothing may call out, or set what hosts share with the machine.

@@ -4,8 +4,9 @@
 #
 #   tests/hosts/run.sh [bookworm] [trixie]       (default: both; Debian 12 and 13)
 #
-# The steps in steps.sh are the life of one cluster, and adoption.sh has two more.  A step that fails
-# ends its cluster's life.  LIVES="STEPS STEPS_BY_HAND" chooses lives by the names of their lists.
+# The steps in steps.sh are the life of one cluster, adoption.sh has two more, and bad_days.sh one.
+# A step that fails ends its cluster's life.
+# LIVES="STEPS STEPS_BY_HAND" chooses lives by the names of their lists.
 # UPTIME=600 lets the hosts run for so many seconds before pgraft is set up; without it they run until
 # autovacuum has been there.  KEEP=1 leaves the hosts of a failed run up until Enter is pressed.
 # Images are kept below PGRAFT_HOSTS_CACHE (default artifacts/hosts).  Needs root, and the built
@@ -18,6 +19,7 @@
 . "$PGRAFT_ROOT/tests/hosts/load.sh"
 . "$PGRAFT_ROOT/tests/hosts/steps.sh"
 . "$PGRAFT_ROOT/tests/hosts/adoption.sh"
+. "$PGRAFT_ROOT/tests/hosts/bad_days.sh"
 
 readonly CACHE=${PGRAFT_HOSTS_CACHE:-$PGRAFT_ROOT/artifacts/hosts}
 declare -rA MAJOR_OF=([bookworm]=15 [trixie]=17)
@@ -89,7 +91,7 @@ run_release()
     make_image
     PACKAGE=${PGRAFT_PACKAGE:-$(make_package)}
     [ -f "$PACKAGE" ] || die "there is no package for $CODENAME"
-    for life in ${LIVES:-STEPS STEPS_WITHOUT_PGRAFT STEPS_BY_HAND}; do
+    for life in ${LIVES:-STEPS STEPS_WITHOUT_PGRAFT STEPS_BY_HAND STEPS_OF_BAD_DAYS}; do
         run_life "$life"
     done
 }
@@ -107,11 +109,13 @@ main()
     [ $# -gt 0 ] || set -- bookworm trixie
     if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
         say "hosts: only root can do this, and only on Debian"
-        printf '0 passed, 0 failed, %d skipped\n' $(($# * (${#STEPS[@]} + ${#STEPS_WITHOUT_PGRAFT[@]} + ${#STEPS_BY_HAND[@]})))
+        printf '0 passed, 0 failed, %d skipped\n' \
+            $(($# * (${#STEPS[@]} + ${#STEPS_WITHOUT_PGRAFT[@]} + ${#STEPS_BY_HAND[@]} + ${#STEPS_OF_BAD_DAYS[@]})))
         return
     fi
     WORK=$(mktemp -d /var/tmp/pgraft-hosts.XXXXXX)
     trap finish EXIT
+    mkdir -m 1777 "$WORK/shared"
     install_missing_tools
     build_drivers
     for codename in "$@"; do

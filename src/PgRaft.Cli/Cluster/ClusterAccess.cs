@@ -142,6 +142,10 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         return members;
     }
 
+    /// <summary>As this host's worker has last known them.</summary>
+    public Dictionary<int, Endpoint> SavedServers() =>
+        ParseServerList(Files.Read($"{server.RaftDirectory}/servers"));
+
     private static Answer Ask(string name, Func<Session> open)
     {
         Session? session = null;
@@ -186,9 +190,6 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
             }
         }
     }
-
-    private Dictionary<int, Endpoint> SavedServers() =>
-        ParseServerList(Files.Read($"{server.RaftDirectory}/servers"));
 
     private Answer AskLocal()
     {

@@ -2,6 +2,7 @@
 // unknown, and what a member says of itself is shown as that.
 // Threading: one thread. Failure: none; the exit code tells the state.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Backup;
 using PgRaft.Cli.Setup;
 
 namespace PgRaft.Cli.Cluster;
@@ -60,6 +61,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 status["poolers"] = session.HasPoolers
                     ? session.Rows("SELECT * FROM pgraft.poolers ORDER BY address, name")
                     : [];
+                status["backups"] = BackupReport.Read(session);
             }
         }
         catch (CommandException e)
@@ -130,6 +132,16 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             lines.AddRange(["", TextTable.Of(
                 poolers, ("POOLER", p => p["name"]), ("ADDRESS", p => p["address"]),
                 ("POOLING", p => p["pool_mode"]), ("STATE", p => p["state"]))]);
+        }
+
+        if ((bool?)status["quorum"] == false)
+        {
+            lines.Add("\nNo majority answers. If it is lost for good, run \"pgraft recover\".");
+        }
+
+        if (status["backups"] is { } backups)
+        {
+            lines.AddRange(["", BackupReport.TextOf(backups)]);
         }
 
         if (status["problems"] is JsonArray { Count: > 0 } problems)

@@ -9,29 +9,13 @@ internal sealed class Tokens(ClusterAccess cluster, Output output)
 {
     public static readonly TimeSpan UsualTime = TimeSpan.FromHours(1);
 
-    public ExitCode Print(TimeSpan validFor, string verb = "join")
-    {
-        using var primary = cluster.OpenPrimary();
-        primary.AllowWrites();
-        var token = JoinToken.Create();
-        var expires = primary.Value(
-            "pgraft.add_token($1, $2, $3::interval)", token.Id,
-            ReplicationLogin.VerifierOf(token.Password), Duration.ToSql(validFor));
-        var server = primary.Server;
-        string host = server.Port == Endpoint.UsualPort ? server.Host : $"{server}";
-        string command =
-            $"pgraft {verb} {(host[0] == '[' ? $"'{host}'" : host)} --token {token}";
-        output.Step("Token", $"valid until {TextTable.Time(expires)}. On each other host, run:");
-        var result = new JsonObject
-        {
-            ["host"] = host,
-            ["token"] = $"{token}",
-            ["expires"] = expires,
-            ["command"] = command,
-        };
-        output.Result(result, command);
-        return ExitCode.Done;
-    }
+    public ExitCode Print(TimeSpan validFor, string verb = "join") =>
+        Print(validFor, verb, result: [], replaces: false);
+
+    /// <summary>For a cluster that has begun again with one server.</summary>
+    /// <param name="result">The token is added to it.</param>
+    public ExitCode PrintForOldHosts(JsonObject result) =>
+        Print(UsualTime, "join", result, replaces: true);
 
     public ExitCode List()
     {
@@ -54,6 +38,34 @@ internal sealed class Tokens(ClusterAccess cluster, Output output)
         primary.AllowWrites();
         primary.Value("pgraft.revoke_token($1)", id);
         output.Result(new JsonObject { ["revoked"] = id }, $"Token {id} is revoked.");
+        return ExitCode.Done;
+    }
+
+    private ExitCode Print(TimeSpan validFor, string verb, JsonObject result, bool replaces)
+    {
+        using var primary = cluster.OpenPrimary();
+        primary.AllowWrites();
+        var token = JoinToken.Create();
+        primary.Execute("BEGIN");
+        var expires = primary.Value(
+            "pgraft.add_token($1, $2, $3::interval)", token.Id,
+            ReplicationLogin.VerifierOf(token.Password), Duration.ToSql(validFor));
+
+        // In "strict" a server that is alone would wait for the standby that needs this token.
+        primary.Execute("""
+            SELECT set_config('synchronous_commit', 'local', true)
+            WHERE (SELECT count(*) = 1 FROM pgraft.nodes);
+            COMMIT
+            """);
+        var server = primary.Server;
+        string host = server.Port == Endpoint.UsualPort ? server.Host : $"{server}";
+        string command =
+            $"pgraft {verb} {(host[0] == '[' ? $"'{host}'" : host)} --token {token}"
+            + (replaces ? " --replace" : "");
+        output.Step("Token", $"valid until {TextTable.Time(expires)}. On each other host, run:");
+        (result["host"], result["token"]) = (host, $"{token}");
+        (result["expires"], result["command"]) = (expires, command);
+        output.Result(result, command);
         return ExitCode.Done;
     }
 }

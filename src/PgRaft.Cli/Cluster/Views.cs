@@ -1,6 +1,7 @@
 // pgraft check and history.
 // Threading: one thread. Failure: CommandException; a server that cannot be checked is a finding.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Backup;
 using PgRaft.Cli.Input;
 using PgRaft.Cli.Setup;
 
@@ -146,7 +147,8 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             logins.Read(id, session);
             bool hasFailed = session.MayCall("pgraft.inspect_host")
                 && session.IsTrue(HasInspectionFailed);
-            var rows = session.Rows(query, id).Select(row => row!.DeepClone());
+            var rows = session.Rows(query, id).Select(row => row!.DeepClone())
+                .Concat(BackupReport.FindingsOf(id, session));
             return !hasFailed ? rows : rows.Append(FindingRow.Of(
                 id, "unknown", "successor",
                 "its host was not inspected just now, so locales and libraries may have changed",

@@ -5,6 +5,7 @@
 // The number is that of this interface. A server that runs keeps its library when a package is
 // upgraded, so a later release must still answer "1 check".
 // Threading: one thread. Failure: a status other than 0; the postmaster runs it again.
+using PgRaft.Cli.Backup;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 
@@ -22,9 +23,10 @@ internal static class ServerVerb
         {
             string[] words = RawText.Words(RawText.Decode(Files.ReadBytes("/proc/self/cmdline")));
             var settings = new TaskSettings(words);
-            if (words is [_, _, "1", "inspect", ..])
+            if (words
+                is [_, _, "1", "inspect" or BackupUpkeep.BackUpTask or BackupUpkeep.TryTask, ..])
             {
-                return Inspect(settings);
+                return RunBesideServer(words[3], settings);
             }
 
             string? refusal = words switch
@@ -44,15 +46,24 @@ internal static class ServerVerb
         }
         catch (Exception e)
         {
-            ServerLog.Write(e is IOException ? e.Message : $"internal error: {e}");
+            ServerLog.Write(
+                e is IOException or CommandException ? e.Message : $"internal error: {e}");
             return ExitCode.Failed;
         }
     }
 
-    private static ExitCode Inspect(TaskSettings settings)
+    private static ExitCode RunBesideServer(string task, TaskSettings settings)
     {
         string data = Libc.RealPath(settings.Data);
-        return new HostNeeds(new LocalServer(data, data)).Record(settings.MemberDirectory)
+        var server = new LocalServer(data, data);
+        var backups = new BackupUpkeep(server);
+        if (task != "inspect")
+        {
+            return task == BackupUpkeep.BackUpTask ? backups.BackUp() : backups.TryRepository();
+        }
+
+        ServerLog.Try(() => backups.Keep(mayBackUp: true));
+        return new HostNeeds(server).Record(settings.MemberDirectory)
             ? ExitCode.Done
             : ExitCode.Unavailable;
     }

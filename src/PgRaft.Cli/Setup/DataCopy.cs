@@ -21,8 +21,12 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
 {
     public const string Copying = "Copying";
     public const string Placing = "Placing";
+    public const string PartialName = "pgraft.partial.";
 
-    private const string PartialName = "pgraft.partial.";
+    /// <summary>Backups and rewinds pass over a name that begins so. A copy has it while it lies in
+    /// the directory of a server that runs.</summary>
+    public const string Unsaved = "pgsql_tmp.";
+
     private const string OldName = ".old.";
 
     // Nothing can be moved out of a mount point, so there the old data stays within.
@@ -76,17 +80,19 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
             !wasMember && new UnusedCluster(installation).WhyUsed(server) is null, wasMember);
     }
 
-    public static void RequireRoom(LocalServer server, Session primary)
+    public static void RequireRoom(LocalServer server, Session primary) =>
+        RequireRoom(server.Data, (long)primary.Value("pg_tablespace_size('pg_default')")!);
+
+    public static void RequireRoom(string directory, long needed)
     {
-        long needed = (long)primary.Value("pg_tablespace_size('pg_default')")!;
-        long free = new DriveInfo(Files.NearestExisting(server.Data)).AvailableFreeSpace;
+        long free = new DriveInfo(Files.NearestExisting(directory)).AvailableFreeSpace;
         if (free < needed)
         {
             throw new CommandException(
                 ExitCode.Refused,
                 $"the database has {TextTable.Size(needed)}, and "
                     + $"{TextTable.Size(free)} are free for it",
-                $"Make room for \"{server.Data}\".");
+                $"Make room for \"{directory}\".");
         }
     }
 
@@ -164,6 +170,14 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
         }
     }
 
+    /// <summary>For <see cref="Place"/>, in place of <see cref="Copy"/>.</summary>
+    /// <param name="directory">Has data that was made otherwise.</param>
+    public void Take(string directory)
+    {
+        MakeStandby(directory);
+        Files.Rename(directory, Partial);
+    }
+
     public void Place()
     {
         if (!Files.Exists(Partial))
@@ -231,7 +245,8 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
     string IToolRunner.Run(Tool tool) => installation.Run(tool, ShowProgress);
 
     private static bool Stays(string name) =>
-        name == "lost+found" || name.StartsWith(OldWithin, StringComparison.Ordinal);
+        name == "lost+found" || name.StartsWith(OldWithin, StringComparison.Ordinal)
+            || name.StartsWith(Unsaved + PartialName, StringComparison.Ordinal);
 
     private static Places PlacesOf(LocalServer server, int? copyNumber) => new(
         server.Data, $"{copyNumber}", name => name.StartsWith("PG_", StringComparison.Ordinal));

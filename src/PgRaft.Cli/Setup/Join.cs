@@ -3,6 +3,7 @@
 // To undo it, the copy is deleted only while it is known to be one: the cluster's database, never
 // promoted, of a server without a vote.
 // Threading: one thread. Failure: CommandException; see Runner.
+using PgRaft.Cli.Backup;
 using PgRaft.Cli.Cluster;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
@@ -59,6 +60,7 @@ internal sealed class Join(Journal journal, SetupOptions options, Output output)
         int id = journal.Membership.Member.NodeId;
         var result = new Admission(join.Cluster, options.StallLimit, output).AwaitFollowing(id);
         new HostNeeds(server).Warn(output);
+        new BackupUpkeep(server).Keep(mayBackUp: false);
         result["old_data"] = join.Data.DisposeOfOld();
         output.Result(result, $"Node {id} has joined. {Admission.Outlook(result)}");
         return ExitCode.Done;

@@ -29,7 +29,22 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         };
         using var primary = cluster.OpenPrimary();
         var old = DataCopy.FindOld(server, installation);
-        RequireReplaceable(old, earlier, enrollment.Major, installation);
+        RequireReplaceable(old, earlier, enrollment.Major, enrollment.SystemId, installation);
+        if (earlier?.SystemId == enrollment.SystemId)
+        {
+            RequireNewPlace(primary, earlier.Member);
+        }
+
+        var launch = Launch.Of(server);
+        var control = new ServerControl(server, installation, launch);
+        control.RequireRights();
+        if (earlier is not null && server.Postmaster is not null)
+        {
+            // It has the ports that the new member is to get, and the files that are set aside.
+            output.Confirm("This stops the old member. Go on?", options.IsConfirmed);
+            control.Stop();
+        }
+
         var membership = new Membership
         {
             Cluster = enrollment.Cluster,
@@ -40,18 +55,11 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
                 ReplicaOf = options.IsReplica ? (string?)primary.Value(MemberList) : null,
                 DelayMs = options.DelayMs,
             },
-            Launch = Launch.Of(server),
+            Launch = launch,
             Rules = enrollment.ReadRules(),
         };
         RequireNewPlace(primary, membership.Member);
-        if (earlier?.SystemId == enrollment.SystemId)
-        {
-            RequireNewPlace(primary, earlier.Member);
-        }
-
         DataCopy.RequireRoom(server, primary);
-        var control = new ServerControl(server, installation, membership.Launch);
-        control.RequireRights();
         output.Step(
             "Cluster", $"{membership.Cluster}, which has issued the token; at {contact}");
         control.TellOfReboot(output);
@@ -117,8 +125,8 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         }
     }
 
-    private void RequireReplaceable(
-        OldData? old, Membership? earlier, int major, Installation installation)
+    public void RequireReplaceable(
+        OldData? old, Membership? earlier, int major, string systemId, Installation installation)
     {
         (string Problem, string Hint)? obstacle =
             server.DebianName is { } name && name.Split('/')[0] != $"{major}"
@@ -128,6 +136,7 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             : (old is { IsUnused: false } || earlier is not null) && !options.Replace
                 ? ("has a database that may be in use", "With --replace it is set aside.")
             : (old is { WasMember: true } || earlier is not null) && server.Postmaster is not null
+                && !IsLeftBehind(old?.SystemId == systemId)
                 ? ("belongs to a member that runs", "Remove it from its cluster, and stop it.")
             : null;
         if (obstacle is var (problem, hint))
@@ -140,20 +149,44 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         }
     }
 
-    private Member PlanMember(Endpoint contact, Enrollment enrollment, Installation installation)
+    /// <param name="address">Of this host.</param>
+    /// <param name="clustersPort">Counts if this host has no configuration.</param>
+    /// <param name="installation">Reads that.</param>
+    public Member PlanPorts(string address, string clustersPort, Installation installation)
     {
-        string address = options.Address ?? Network.AddressTowards(contact);
         var own = Network.RequireOwn(address);
         int? running = server.Postmaster is null ? null : server.Socket?.Port;
         int usual = running ?? Endpoint.ParsePort(
             installation.TrySetting(server, "port") is { Status: 0 } configured
                 ? configured.Output
-                : enrollment.Settings["port"]);
+                : clustersPort);
         int port = Network.ChoosePort(
             options.Port, usual, "--port",
             p => p == running
                 || (Network.CanBind(own, p) && Network.CanBind(IPAddress.Loopback, p)));
-        var member = Member.Plan(options, address, port);
+        return Member.Plan(options, address, port);
+    }
+
+    // A restore removes the other members, and a recovery leaves them without a majority.
+    private bool IsLeftBehind(bool isOfSameDatabase)
+    {
+        try
+        {
+            using var session = Session.OpenLocal(server, Session.Brief);
+            return isOfSameDatabase
+                && session.IsTrue("(SELECT worker = 'REMOVED' OR NOT quorum FROM pgraft.health)");
+        }
+        catch (CommandException)
+        {
+            return false;
+        }
+    }
+
+    private Member PlanMember(Endpoint contact, Enrollment enrollment, Installation installation)
+    {
+        var member = PlanPorts(
+            options.Address ?? Network.AddressTowards(contact), enrollment.Settings["port"],
+            installation);
         Secrets.Check(member, enrollment);
         return member;
     }

@@ -4,6 +4,7 @@
 // The program can be killed at any moment. So a step's Run and Undo must each work from any state
 // that an interrupted Run or Undo of that same step can leave.
 // Threading: one thread. Failure: CommandException.
+using PgRaft.Cli.Backup;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Input;
 
@@ -62,6 +63,7 @@ internal abstract class Operation(Journal journal, SetupOptions options, Output 
             Reinit.Verb => new Reinit(journal, options, output),
             Adopt.Verb => Adopt.Of(journal, options, output),
             Removal.Verb => new Removal(journal, options, output),
+            Restore.Verb => new Restore(journal, options, output),
             var verb => throw new CommandException(
                 ExitCode.Refused, $"this release does not know \"pgraft {verb}\"",
                 "Use the release that has begun it."),

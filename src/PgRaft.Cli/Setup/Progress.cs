@@ -2,6 +2,7 @@
 // remember in order to continue or to be undone.
 // Threading: one thread. Failure: none.
 using System.Text.Json.Serialization;
+using PgRaft.Cli.Backup;
 using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Setup;
@@ -52,6 +53,10 @@ internal sealed record Progress
     /// <summary>Of a removal: the server goes on as a primary without pgraft.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsLastMember { get; init; }
+
+    /// <summary>Of a restore.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public RestoreProgress? Restore { get; init; }
 
     public bool IsDone => Stage == Done;
 }

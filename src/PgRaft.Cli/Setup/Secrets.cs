@@ -115,6 +115,9 @@ internal sealed class Secrets(LocalServer server)
         }
     }
 
+    /// <summary>For another address. The server is down, because the key changes too.</summary>
+    public void Reissue(string address) => Files.Write(PathOf(Certificate), Issue(address));
+
     private void Keep(string name, Func<string> make)
     {
         if (!Files.Exists(PathOf(name)))

@@ -14,7 +14,8 @@ internal sealed class SetupLock : IDisposable
     private static readonly string[] Names =
     [
         .. Secrets.Names, Enrollment.FileName, Configuration.FileName, AdoptedMember.FileName,
-        CopiedConfiguration.BeforeName, CopiedConfiguration.JoinedName, "raft", "setup.json",
+        CopiedConfiguration.BeforeName, CopiedConfiguration.JoinedName,
+        Backup.PgBackRest.DirectoryName, "raft", "setup.json",
     ];
 
     private readonly LocalServer _server;

@@ -1,0 +1,115 @@
+// What is shown of backups: pgraft backup list, a line of the status, and findings.
+// Threading: one thread. Failure: CommandException.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Cluster;
+
+namespace PgRaft.Cli.Backup;
+
+internal sealed class BackupReport(ClusterAccess? cluster, Output output)
+{
+    /// <summary>In SQL: no backup has been recorded.</summary>
+    public const string HasNone = "(SELECT last_backup_at IS NULL FROM pgraft.backup_plan)";
+
+    // Only the primary knows when it has archived. An inspection may start a backup an hour late.
+    private const string Query = """
+        SELECT repository, extract(epoch FROM every)::float8 AS every_seconds,
+            extract(epoch FROM keep)::float8 AS keep_seconds, last_backup_at, restorable_from,
+            CASE WHEN NOT pg_is_in_recovery() THEN last_archived_time END AS archived_at,
+            coalesce(now() > last_backup_at + 2 * every + '1 hour', false) AS is_overdue,
+            failed_at, failure, verified_at, verify_failure
+        FROM pgraft.backup_plan, pg_stat_archiver
+        """;
+
+    /// <summary>Null = backups are not set up, or this user may not see that.</summary>
+    public static JsonObject? Read(Session session) => session.IsTrue(
+            "has_any_column_privilege(to_regclass('pgraft.backup_plan'), 'SELECT')")
+        && session.Rows(Query) is [{ } row]
+            ? row.DeepClone().AsObject()
+            : null;
+
+    public static string TextOf(JsonNode plan) => $"Backups in {plan["repository"]}: "
+        + (plan["last_backup_at"] is { } last
+            ? $"the last at {TextTable.Time(last)}. Restorable from "
+                + $"{TextTable.Time(plan["restorable_from"])}; WAL was last archived "
+                + (plan["archived_at"] is { } at
+                    ? $"at {TextTable.Time(at)}."
+                    : "at a time that this server does not know.")
+            : "none is recorded yet.")
+        + string.Concat(Problems(plan).Select(problem => $"\nWarning: {problem.Finding}"));
+
+    /// <summary>For "pgraft check", which asks every server.</summary>
+    public static IEnumerable<JsonNode> FindingsOf(int id, Session session)
+    {
+        if (Read(session) is not { } plan)
+        {
+            return [];
+        }
+
+        var problems = session.IsTrue("pg_is_in_recovery()") ? [] : Problems(plan);
+        if (session.MayCall("pgraft.try_repository")
+            && session.Value("pgraft.try_repository()") is { } cause)
+        {
+            problems.Add((
+                $"this host does not reach the repository: {cause}",
+                "It cannot archive as the primary. Correct that, or run \"pgraft backup setup\"."));
+        }
+
+        return problems.Select(p => FindingRow.Of(id, "warning", "backup", p.Finding, p.Advice));
+    }
+
+    public static JsonObject JsonOf(BaseBackup backup, bool isUsable) => new()
+    {
+        ["label"] = backup.Label,
+        ["kind"] = backup.Kind,
+        ["ended_at"] = backup.Ended,
+        ["timeline"] = backup.Timeline,
+        ["bytes"] = backup.Bytes,
+        ["is_usable"] = isUsable,
+    };
+
+    /// <param name="place">Null = that of this host's member.</param>
+    public ExitCode List(RepositoryPlace? place)
+    {
+        using var reader = new RepositoryReader(place, cluster?.Server);
+        var catalog = Catalog.Read(reader.Tool);
+        var backups =
+            new JsonArray([.. catalog.Backups.Select(b => JsonOf(b, catalog.IsUsable(b)))]);
+        using var session = place is null ? cluster!.Ask()[0].Session : null;
+        var plan = session is null ? null : Read(session);
+        string table = backups.Count == 0 ? "There is no backup." : TextTable.Of(
+            backups, ("BACKUP", b => b["label"]), ("KIND", b => b["kind"]),
+            ("ENDED", b => TextTable.Time(b["ended_at"])), ("TIMELINE", b => b["timeline"]),
+            ("DATABASE", b => TextTable.Size((long)b["bytes"]!)),
+            ("NOTE", b => (bool)b["is_usable"]! ? "" : "not of the cluster's present history"));
+        output.Result(
+            new JsonObject { ["backups"] = backups, ["plan"] = plan },
+            plan is null ? table : $"{table}\n\n{TextOf(plan)}");
+        return ExitCode.Done;
+    }
+
+    private static List<(string Finding, string Advice)> Problems(JsonNode plan)
+    {
+        const string Again = "Correct the cause, and run \"pgraft backup\" on the primary's host.";
+        List<(string, string)> problems = [];
+        if (plan["failure"] is { } failure)
+        {
+            string at = TextTable.Time(plan["failed_at"]);
+            problems.Add(($"the backup at {at} has failed: {failure}", Again));
+        }
+        else if ((bool)plan["is_overdue"]!)
+        {
+            problems.Add(
+                ($"no backup was made since {TextTable.Time(plan["last_backup_at"])}", Again));
+        }
+
+        if (plan["verify_failure"] is { } cause)
+        {
+            string at = TextTable.Time(plan["verified_at"]);
+            problems.Add((
+                $"the test of a restore at {at} has failed: {cause}",
+                "Correct the cause, make a backup with --full, and run \"pgraft backup verify\"."));
+        }
+
+        return problems;
+    }
+}

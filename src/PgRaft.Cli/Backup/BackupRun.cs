@@ -1,0 +1,126 @@
+// Makes one backup of the primary, and records how that has ended.
+// Threading: one process on a host, by a lock. Failure: CommandException; pgBackRest continues or
+// removes an unfinished backup at its next run.
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Setup;
+
+namespace PgRaft.Cli.Backup;
+
+internal sealed class BackupRun(LocalServer server)
+{
+    // Retention removes only whole chains, and a restore reads one.
+    private static readonly TimeSpan LongestChain = TimeSpan.FromDays(7);
+
+    /// <summary>A superuser's session on this host's server, which must be the primary.</summary>
+    public static Session OpenPrimary(LocalServer server)
+    {
+        var local = Session.OpenLocal(server, Session.Patient);
+        if (local.IsTrue("pg_is_in_recovery()"))
+        {
+            local.Dispose();
+            throw new CommandException(
+                ExitCode.Refused, "this server is not the primary",
+                "Run this on the primary's host, which \"pgraft status\" shows.");
+        }
+
+        return local;
+    }
+
+    /// <summary>pgraft backup.</summary>
+    public ExitCode Run(bool isFull, Output output)
+    {
+        using (var local = OpenPrimary(server))
+        {
+            BackupPlan.Require(server, local);
+        }
+
+        using var exclusive = Lock();
+        output.Step("Backup", "of this server; clients are not held up");
+        var backup = MakeAndRecord(isFull);
+        output.Result(
+            BackupReport.JsonOf(backup, isUsable: true),
+            $"Backup {backup.Label} is complete, at {TextTable.Time(backup.Ended)}.");
+        return ExitCode.Done;
+    }
+
+    /// <summary>For the schedule.</summary>
+    public void MakeIfDue()
+    {
+        using var exclusive = TryLock();
+        using (var local = OpenPrimary(server))
+        {
+            if (exclusive is null || BackupPlan.Read(server, local)?.IsDue != true)
+            {
+                return;
+            }
+        }
+
+        MakeAndRecord(isFull: false);
+    }
+
+    /// <summary>Keeps other backups of this host away.</summary>
+    public FileStream Lock() => TryLock() ?? throw new CommandException(
+        ExitCode.Refused, "a backup or a restore is running on this host", "Wait for its end.");
+
+    /// <summary>Under <see cref="Lock"/>.</summary>
+    public BaseBackup MakeAndRecord(bool isFull)
+    {
+        var local = OpenPrimary(server);
+        var files = new ClusterFiles(server.Data);
+        try
+        {
+            var tool = BackupPlan.Require(server, local).Configure(server, local);
+            var origin = Origin.Ask(local);
+            files.Write(local);
+            local.Dispose();
+            isFull |= !Catalog.Read(tool).Usable.Any(
+                b => b.Kind == "full" && DateTimeOffset.UtcNow - b.Ended < LongestChain);
+
+            tool.Run(["backup", $"--type={(isFull ? "full" : "incr")}", .. origin.Arguments]);
+            var catalog = Catalog.Read(tool);
+            Record(
+                "last_backup_at = now(), restorable_from = $1::timestamptz, failed_at = NULL, "
+                    + "failure = NULL",
+                $"{catalog.Usable.First().Ended.AddSeconds(1):O}");
+            return catalog.Backups[^1];
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            TryRecordFailure(e.Message);
+            throw;
+        }
+        finally
+        {
+            local.Dispose();
+            Files.Delete(files.Directory);
+        }
+    }
+
+    private FileStream? TryLock()
+    {
+        string directory = PgBackRest.DirectoryOf(server);
+        Files.CreateDirectory(directory);
+        return SetupLock.TryLock($"{directory}/backup.lock");
+    }
+
+    // A server that is the primary no more cannot, and its successor finds the backup still due.
+    private void TryRecordFailure(string cause)
+    {
+        try
+        {
+            Record("failed_at = now(), failure = $1", cause);
+        }
+        catch (CommandException)
+        {
+            // The caller tells the first failure.
+        }
+    }
+
+    private void Record(string assignments, string argument)
+    {
+        using var local = OpenPrimary(server);
+        local.AllowWrites();
+        local.Execute($"UPDATE pgraft.backup_plan SET {assignments}", argument);
+    }
+}

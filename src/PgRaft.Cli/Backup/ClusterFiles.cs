@@ -1,0 +1,43 @@
+// What a restore needs besides the database: the cluster's state, and the primary's settings and
+// login rules. It lies in the data directory while a backup is made, so pgBackRest saves it too.
+// The members' secrets are left out.
+// Threading: one process, under BackupRun's lock. Failure: CommandException or IOException.
+using System.Text.Json;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Setup;
+
+namespace PgRaft.Cli.Backup;
+
+internal sealed class ClusterFiles(string data)
+{
+    private const string StateLimit = "10min";
+
+    public string Directory => $"{data}/pgraft.backup";
+
+    /// <summary>For pgraft_restore().</summary>
+    public string State => $"{Directory}/state";
+
+    private string Settings => $"{Directory}/settings.json";
+
+    /// <summary>In place of those that are there.</summary>
+    public void Write(Session primary)
+    {
+        Files.Delete(Directory);
+        Files.CreateDirectory(Directory);
+        var all = primary.Value("pgraft.enroll()").Deserialize(SetupJson.Default.Enrollment)!;
+        var open = all with { Secret = "", Passfile = "", Authority = "", AuthorityKey = null };
+        Files.WritePrivate(Settings, JsonSerializer.Serialize(open, SetupJson.Default.Enrollment));
+        primary.Execute($"SET pgraft.request_timeout = '{StateLimit}'");
+        primary.Value($"{primary.Schema}.pgraft_backup($1)", State);
+    }
+
+    public void CopyTo(ClusterFiles other)
+    {
+        Files.Write(other.State, Files.ReadBytes(State), Files.OwnerOnly);
+        Files.Write(other.Settings, Files.ReadBytes(Settings), Files.OwnerOnly);
+    }
+
+    public Enrollment ReadSettings() =>
+        JsonSerializer.Deserialize(Files.ReadBytes(Settings), SetupJson.Default.Enrollment)!;
+}

@@ -1,0 +1,313 @@
+// pgraft restore: a new generation of the cluster begins on this host, from a backup.
+//
+// The backup is restored and recovered first, while the old data stays in use: a target that is not
+// reached costs nothing. Only then are the old members removed, and the new timeline is archived.
+// The generation gets a new secret and a new replication password, so no old member can reach it.
+// Threading: one thread. Failure: CommandException; see Runner.
+using System.Net;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+using PgRaft.Cli.Setup;
+
+namespace PgRaft.Cli.Backup;
+
+/// <summary>What a restore keeps in its journal.</summary>
+/// <param name="Recovery">What is restored.</param>
+/// <param name="Place">The repository's name; null = it stays.</param>
+/// <param name="WasMember">This server keeps its configuration and its certificate.</param>
+/// <param name="WasPrimary">The old cluster runs, and its present state is taken.</param>
+/// <param name="Lost">The members that must not answer.</param>
+internal sealed record RestoreProgress(
+    Recovery Recovery, string? Place, bool WasMember, bool WasPrimary, Endpoint[] Lost);
+
+internal sealed class Restore(Journal journal, SetupOptions options, Output output)
+    : Operation(journal, options, output)
+{
+    public const string Verb = "restore";
+
+    // Tokens that were revoked later would be valid again.
+    private const string EndTokens = """
+        (SELECT count(pgraft.revoke_token(substring(rolname FROM '^pgraft_token_(.*)')))
+        FROM pg_roles WHERE starts_with(rolname, 'pgraft_token_'))
+        """;
+
+    private const string Replan = """
+        UPDATE pgraft.backup_plan SET repository = coalesce($1, repository), options = $2,
+            cluster_mark = $3, last_backup_at = NULL, failed_at = NULL, failure = NULL
+        """;
+
+    private JsonObject _end = [];
+
+    public override IReadOnlyList<Step> Steps =>
+    [
+        new(Progress.Preparing, Fetch, Discard),
+        new("Replaying", Replay, Step.Nothing),
+        new("Removing", RemoveOthers, ForgetState) { Check = RequireNoRival },
+        new("Stopping", StopOldMember),
+        new("Archiving", Archive),
+        new("SettingAside", SetAside),
+        new(DataCopy.Placing, Place),
+        new("Starting", Start),
+        new("Founding", Found),
+        new("Inviting", Invite),
+    ];
+
+    private RestoreProgress Plan => Progress.Restore!;
+
+    private DataCopy Data => new(Journal, Installation, Output) { KeepsOwnFiles = Plan.WasMember };
+
+    private PgBackRest Tool => field ??= PgBackRest.Of(Server);
+
+    private RestoredCopy Copy => new(CopyDirectory, Tool, Installation, Output);
+
+    private string CopyDirectory => $"{Server.Data}/{DataCopy.Unsaved}{Progress.Copy}";
+
+    // The old member's files. No second restore can begin in the same directory.
+    private string OldFiles => $"{Server.Home}/old.{Progress.Copy}";
+
+    // What the first steps leave for the last ones.
+    private ClusterFiles Kept => new(OldFiles);
+
+    /// <param name="options">What the user has chosen.</param>
+    /// <param name="server">It may have no data directory yet.</param>
+    /// <param name="output">Told of the progress and the result.</param>
+    /// <param name="place">Null = the member's repository.</param>
+    /// <param name="wish">Counts until the recovery has succeeded.</param>
+    public static ExitCode Run(
+        SetupOptions options, LocalServer server, Output output, RepositoryPlace? place,
+        RecoveryWish wish)
+    {
+        using var exclusive = new SetupLock(server);
+        var journal = Journal.Read(server);
+        using var noBackup = journal?.Progress.IsDone == true ? new BackupRun(server).Lock() : null;
+
+        // The user may be trying another target, and the old data is still in use.
+        if (journal?.Progress is { Verb: Verb, IsDone: false }
+            && new Runner(new Restore(journal, options, output)) is { CanUndo: true } begun)
+        {
+            begun.Undo();
+            journal = Journal.Read(server);
+        }
+
+        if (journal is null or { Progress.IsDone: true })
+        {
+            journal = new RestorePlan(options, server, output).Begin(journal, place, wish);
+        }
+        else
+        {
+            journal.RequireSame(Verb, options);
+            output.Step("Restore", $"continues with {journal.Progress.Restore!.Recovery.Text}");
+        }
+
+        new Runner(new Restore(journal, options, output)).Complete();
+        return ExitCode.Done;
+    }
+
+    public override void Forget()
+    {
+        if (Plan.WasMember)
+        {
+            Journal.Enter(Progress.Done);
+        }
+        else
+        {
+            base.Forget();
+        }
+    }
+
+    private void Fetch()
+    {
+        Discard();
+        Progress.Copy =
+            DataCopy.PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
+        Journal.Save();
+        Copy.Fetch(Plan.Recovery);
+        if (!Plan.WasMember)
+        {
+            RequireAdmitted(Copy.ClusterFiles.ReadSettings());
+        }
+    }
+
+    private void Discard()
+    {
+        if (Progress.Copy is not null)
+        {
+            Copy.Remove();
+        }
+    }
+
+    // The old members' networks may not have this host.
+    private void RequireAdmitted(Enrollment saved)
+    {
+        string[] networks =
+        [
+            .. saved.ReadRules().Select(rule => rule.Split(' '))
+                .Where(words => words is ["hostssl", _, ReplicationLogin.Role, _, ..])
+                .Select(words => words[3]),
+        ];
+        var own = IPAddress.Parse(Network.AddressTowards(Membership.Member.Server));
+        if (Options.Networks is [] && networks.All(
+            n => IPNetwork.TryParse(n, out var network) && !network.Contains(own)))
+        {
+            throw new CommandException(
+                ExitCode.Usage,
+                $"the cluster admits members only from {string.Join(", ", networks)}",
+                "Name the networks of the new hosts with --allow.");
+        }
+    }
+
+    private void Replay()
+    {
+        try
+        {
+            _end = Copy.Replay(Plan.Recovery, keepsWal: true);
+        }
+        finally
+        {
+            Copy.Control.Stop();
+        }
+    }
+
+    // After a failover meanwhile, the copy's new timeline would have the number of another.
+    private void RequireNoRival()
+    {
+        RestorePlan.RequireSilence(Plan.Lost);
+        using var primary = Plan.WasPrimary ? BackupRun.OpenPrimary(Server) : null;
+        if (primary?.IsTrue(
+            "starts_with(pg_walfile_name(pg_current_wal_lsn()), $1)",
+            $"{Plan.Recovery.Timeline:X8}") == false)
+        {
+            throw new CommandException(ExitCode.Refused, "the primary has changed meanwhile");
+        }
+    }
+
+    // Silent members go first: the others are needed for the majority that removes them.
+    private void RemoveOthers()
+    {
+        Files.CreateDirectory(OldFiles);
+        if (!Plan.WasPrimary)
+        {
+            Files.CreateDirectory(Kept.Directory);
+            Copy.ClusterFiles.CopyTo(Kept);
+            return;
+        }
+
+        using var primary = BackupRun.OpenPrimary(Server);
+        primary.Execute("SET pgraft.request_timeout = '30s'");
+        foreach (var row in Wait.Get(Output, Options.StallLimit, () => primary.Rows(
+            "SELECT node_id FROM pgraft.cluster WHERE node_id <> $1::integer "
+                + "ORDER BY role <> 'unknown', node_id",
+            Membership.Member.NodeId)))
+        {
+            primary.Value($"{primary.Schema}.pgraft_remove_node($1::integer)", row!["node_id"]);
+            Output.Step("Removed", $"node {row["node_id"]}");
+        }
+
+        Kept.Write(primary);
+        RequireNoRival();
+    }
+
+    private void ForgetState()
+    {
+        Files.Delete(OldFiles);
+        if (Plan.WasPrimary)
+        {
+            Output.Step("Warning", "members that were removed stay so, until they join again");
+        }
+    }
+
+    private void StopOldMember()
+    {
+        Control.Stop();
+        foreach (string name in ((string[])["raft", Secrets.Secret, Secrets.Password])
+            .Where(name => Files.Exists($"{Server.Home}/{name}")))
+        {
+            Files.Rename($"{Server.Home}/{name}", $"{OldFiles}/{name}");
+        }
+    }
+
+    private void Archive()
+    {
+        new Secrets(Server).Create(Membership.Member);
+        Copy.Archive(session =>
+        {
+            ClusterRoles.Repair(session, new ClusterAccess(Server, Output).Login!);
+            session.Value(EndTokens);
+            session.Execute(Replan, Plan.Place, Tool.Options, BackupPlan.MarkOf(Server));
+        });
+    }
+
+    private void SetAside()
+    {
+        Copy.PutConfigurationBack();
+        Files.Delete(Copy.ClusterFiles.Directory);
+        Data.SetAside();
+    }
+
+    private void Place()
+    {
+        if (Files.Exists(CopyDirectory))
+        {
+            Data.Take(CopyDirectory);
+        }
+
+        Data.Place();
+    }
+
+    private void Start()
+    {
+        if (!Plan.WasMember && Server.Postmaster is null)
+        {
+            Membership.Launch = Membership.Launch with { Options = [] };
+            var saved = Kept.ReadSettings();
+            string rules = Encoding.Latin1.GetString(saved.Hba);
+            new JoinPlan(Options, Server, Output).Configure(
+                Membership,
+                Options.Networks is [] ? saved : saved with
+                {
+                    Hba = Encoding.Latin1.GetBytes(ConfigText.WithBlock(rules, Membership.Rules)),
+                },
+                Configuration);
+        }
+
+        Control.Start();
+        new BackupUpkeep(Server).Keep(mayBackUp: false);
+    }
+
+    // The data is no continuation of what the state knows, so the leader has to be told to take it.
+    private void Found()
+    {
+        Control.Start();
+        Wait.For(Output, Options.StallLimit, () =>
+        {
+            using var session = Session.OpenLocal(Server, Session.Patient);
+            if (Member.WhyNotWaiting(session) is { } reason)
+            {
+                return reason;
+            }
+
+            string schema = session.Schema;
+            session.Execute("SET pgraft.request_timeout = '1min'");
+            session.Execute(
+                $"SELECT {schema}.pgraft_restore($1) FROM pgraft.health WHERE worker = 'WAITING'",
+                Kept.State);
+            return Recover.WhyNotPrimary(session);
+        });
+    }
+
+    private void Invite()
+    {
+        StopUnit.Of(Server)?.Add(Output);
+        new HostNeeds(Server).Warn(Output);
+        _end["old_data"] = Data.DisposeOfOld();
+        Output.Step(
+            "Cluster",
+            $"{Membership.Cluster} runs with this server alone, and has "
+                + RestoredCopy.TextOf(_end));
+        new Tokens(new ClusterAccess(Server, Output), Output).PrintForOldHosts(_end);
+    }
+}

@@ -1,0 +1,94 @@
+// The verbs for bad days: backup, restore, recover and move; see Verbs.cs.
+// Threading: one thread. Failure: CommandException.
+using System.CommandLine;
+using PgRaft.Cli.Backup;
+using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Input;
+using PgRaft.Cli.Setup;
+using static PgRaft.Cli.Input.BackupOptions;
+using static PgRaft.Cli.Input.Options;
+
+namespace PgRaft.Cli;
+
+internal sealed partial class Verbs
+{
+    private static RepositoryPlace? PlaceOf(ParseResult given) =>
+        RepositoryPlace.Read(given.GetValue(Repo), given.GetValue(RepoOptions));
+
+    private static TimeSpan? TimeOf(ParseResult given, Option<string> option) =>
+        given.GetValue(option) is { } text ? Duration.Parse(text) : null;
+
+    private Command[] BadDayVerbs() =>
+    [
+        Verb(
+            "backup", "Make a backup now. Run this on the primary's host.",
+            [
+                Full,
+                Verb(
+                    "setup", "Archive WAL on all servers, and make backups on a schedule.",
+                    [Repo, RepoOptions, Every, Keep, Yes], SetUpBackups,
+                    "backup setup --repo /mnt/backups/shop",
+                    "backup setup --repo s3://backups/shop --repo-options s3.conf --keep 30d"),
+                Verb(
+                    "list", "List the backups, and how far one can restore.", [Repo, RepoOptions],
+                    ListBackups, "backup list", "backup list --repo /mnt/backups/shop"),
+                Verb(
+                    "verify", "Restore a copy on this host, check it, and record the result.", [],
+                    VerifyBackups, "backup verify"),
+            ],
+            g => new BackupRun(Member(g)).Run(g.GetValue(Full), output), "backup", "backup --full"),
+        Verb(
+            "restore", "Begin the cluster again from a backup, or make a copy to read from.",
+            [
+                Repo, RepoOptions, ToTime, ToPoint, Label, AsCopy, AcceptGap, .. OfMember, Port,
+                Allow, AuthorityFile, Replace,
+            ],
+            RestoreBackup,
+            "restore --repo /mnt/backups/shop", "restore --to '2026-03-01 14:05'",
+            "restore --copy -D /var/lib/postgresql/copy --to '10 minutes ago'"),
+        Verb(
+            "recover", "Continue with this server alone, if the majority is lost for good.",
+            [StallLimit, Yes], g => new Recover(Cluster(g), output).Run(SetupOptions.Of(g)),
+            "recover"),
+        Verb(
+            "move", "Give this member another address. Restarts it.",
+            [Address, CertificateFile, KeyFile, StallLimit, Yes],
+            g => new Move(SetupOptions.Of(g), Member(g), output).Run(),
+            "move --address 10.0.1.23"),
+    ];
+
+    private ExitCode SetUpBackups(ParseResult given)
+    {
+        var (place, every, keep) = (PlaceOf(given), TimeOf(given, Every), TimeOf(given, Keep));
+        return new BackupSetup(Member(given), output).Run(place, every, keep, given.GetValue(Yes));
+    }
+
+    private ExitCode ListBackups(ParseResult given) => PlaceOf(given) is { } place
+        ? new BackupReport(null, output).List(place)
+        : new BackupReport(Cluster(given), output).List(place: null);
+
+    private ExitCode VerifyBackups(ParseResult given)
+    {
+        var cluster = Cluster(given);
+        using var reader = new RepositoryReader(place: null, cluster.Server);
+        return new Drill(reader.Tool, output).Verify(cluster);
+    }
+
+    private ExitCode RestoreBackup(ParseResult given)
+    {
+        var (place, wish) = (PlaceOf(given), RecoveryWish.Of(given));
+        if (!given.GetValue(AsCopy))
+        {
+            return Restore.Run(SetupOptions.Of(given), Member(given), output, place, wish);
+        }
+
+        var target = given.GetValue(DataDirectory) is [_, ..] directory
+            ? ServerFinder.Find(directory)
+            : throw new CommandException(
+                ExitCode.Usage, "a copy needs a directory", "Name a new one with -D.");
+        using var reader =
+            new RepositoryReader(place, ServerFinder.All() is [var only] ? only : null);
+        return new Drill(reader.Tool, output).Copy(target, wish);
+    }
+}

@@ -1,0 +1,89 @@
+// Base of the tests of backup and restore: Debian's pgBackRest, and a repository in a directory.
+// Threading: one test. Failure: an assertion with all that was printed.
+using System.Text.Json.Nodes;
+
+namespace PgRaft.Cli.Tests;
+
+public abstract class BackupTest : ProgramTest
+{
+    private string? _tools;
+
+    private protected string Repo { get; private set; } = "";
+
+    private protected string Tool => $"{_tools}/pgbackrest";
+
+    private protected static Task<string> RowsAsync(Site site) =>
+        site.SqlAsync("SELECT string_agg(i::text, ' ' ORDER BY i) FROM t");
+
+    private protected static Task InsertAsync(Site site, int number) => Poll.UntilAsync(
+        "it writes",
+        () => site.TrySqlAsync(
+            $"INSERT INTO t SELECT {number} WHERE {number} NOT IN (SELECT i FROM t)"),
+        answer => answer == "", TimeSpan.FromSeconds(90));
+
+    /// <summary>Waits until all commits are in the repository; returns the segment with the last.
+    /// </summary>
+    private protected static async Task<string> ArchiveAsync(Site primary)
+    {
+        string segment = await primary.SqlAsync("SELECT pg_walfile_name(pg_switch_wal())");
+        await Poll.UntilAsync(
+            $"{segment} is archived",
+            () => !File.Exists($"{primary.Data}/pg_wal/archive_status/{segment}.ready"),
+            TimeSpan.FromSeconds(90));
+        return segment;
+    }
+
+    /// <summary>A host that has pgBackRest. The server's user may not be able to read the tree.
+    /// </summary>
+    private protected async Task<Site> NewHostAsync()
+    {
+        if (_tools is null)
+        {
+            _tools = await TestRun.NewDirectoryAsync("backrest");
+            Repo = $"{_tools}/it's a repo";
+            File.Copy(BackupToolTests.Program, Tool);
+        }
+
+        var site = await NewSiteAsync();
+        site.Variables = [$"PATH={_tools}:{Environment.GetEnvironmentVariable("PATH")}"];
+        return site;
+    }
+
+    /// <summary>The first is the primary, and its table has the number 1. Its database is no copy
+    /// of other tests', whose tablespaces would keep a restore off this machine.</summary>
+    private protected async Task<(Site[] Sites, JsonNode Invitation)> StartAsync(
+        int count, string settings = "")
+    {
+        List<Site> sites = [await NewHostAsync()];
+        await sites[0].CreateDatabaseAsync(
+            settings: $"unix_socket_directories = '{sites[0].Root}, @pgraft'\n{settings}",
+            isNew: true);
+        var invitation = await sites[0].JsonAsync(sites[0].Init);
+        await sites[0].SqlAsync("SELECT pgraft_configure_failover(failover_after => '5 s')");
+        while (sites.Count < count)
+        {
+            sites.Add(await AddAsync(invitation));
+        }
+
+        return ([.. sites], invitation);
+    }
+
+    private protected async Task<Site> AddAsync(JsonNode invitation)
+    {
+        var site = await NewUnusedHostAsync();
+        await site.ExpectAsync(0, "has joined", site.Join(invitation));
+        return site;
+    }
+
+    /// <summary>As Debian's package leaves it.</summary>
+    private protected async Task<Site> NewUnusedHostAsync()
+    {
+        var site = await NewHostAsync();
+        await site.CreateDatabaseAsync(
+            mark: null, $"unix_socket_directories = '{site.Root}, @pgraft'\n", isLikeDebian: true);
+        return site;
+    }
+
+    private protected string[] RestoreOn(Site site) =>
+        ["restore", "--repo", Repo, .. site.Init[1..]];
+}

@@ -1,0 +1,56 @@
+// pgraft recover and pgraft move on real servers.
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "slow")]
+public sealed class RecoverTests : ProgramTest
+{
+    [Theory]
+    [InlineData("sync")]
+    [InlineData("strict")]
+    public async Task A_standby_continues_alone_and_an_old_member_comes_back_by_one_command(
+        string mode)
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var (second, third) = (await JoinAsync(invitation), await JoinAsync(invitation));
+        await first.ExpectAsync(0, "", "config", "set", $"mode={mode}");
+        await first.AwaitHealthyAsync();
+        await first.SqlAsync("INSERT INTO t VALUES (2)");
+        await Poll.UntilAsync(
+            "it has the row", () => third.SqlAsync("SELECT sum(i) FROM t"), sum => sum == "3");
+        await third.ExpectAsync(3, "has its majority", "recover");
+
+        await Task.WhenAll(first.CrashAsync(), second.CrashAsync());
+        await third.AwaitAsync(4, "run \"pgraft recover\"", "status");
+        await third.AwaitAsync(0, "runs with this server alone", "recover");
+
+        // It is run again as after an interruption.
+        var again = await third.JsonAsync("recover");
+        await second.PgCtlAsync("start");
+        await Poll.UntilAsync(
+            "its worker runs", () => second.TrySqlAsync("SELECT worker, quorum FROM pgraft.health"),
+            answer => answer == "RUNNING|f");
+        await second.ExpectAsync(0, "has joined", second.Join(again));
+        await Poll.UntilAsync(
+            "it writes", () => third.TrySqlAsync("INSERT INTO t VALUES (4)"), error => error == "");
+        await Poll.UntilAsync(
+            "the old member follows", () => second.SqlAsync("SELECT sum(i) FROM t"),
+            sum => sum == "7");
+        Assert.Single(second.OldData);
+    }
+
+    [Fact]
+    public async Task A_member_moves_to_another_address_and_can_be_the_primary_there()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var second = await JoinAsync(invitation);
+        await JoinAsync(invitation);
+        await first.AwaitHealthyAsync();
+        await first.ExpectAsync(3, "primary", "move", "--address", "127.0.0.21");
+        await second.ExpectAsync(2, "not an address of", "move", "--address", "192.0.2.1");
+
+        await second.ExpectAsync(0, "Node 2 is at 127.0.0.22", "move", "--address", "127.0.0.22");
+
+        await first.AwaitAsync(0, "Node 2 is the primary", "switchover", "--to", "127.0.0.22");
+        await second.AwaitHealthyAsync();
+    }
+}

@@ -1,0 +1,150 @@
+// pgraft restore on real servers: each way ends with exactly the rows that it should have.
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "slow")]
+public sealed class RestoreTests : BackupTest
+{
+    private const string Archives = "archive_mode = on\n";
+
+    [Fact]
+    public async Task The_repository_alone_is_enough_on_a_new_host()
+    {
+        var (sites, _) = await StartAsync(2, $"{Archives}work_mem = 7MB\n");
+        var first = sites[0];
+        await first.ExpectAsync(0, "", "config", "set", "lock_timeout=77s", "max_lag=33MB");
+        await first.ExpectAsync(0, "", "hba", "add", "host shop clerk 192.0.2.0/24 reject");
+        await first.SqlAsync("SELECT pgraft_kv_put('colour', 'green')");
+        await first.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await first.AwaitAsync(0, "Node 2 is the primary", "switchover");
+        await InsertAsync(sites[1], 2);
+        await ArchiveAsync(sites[1]);
+        string secret = File.ReadAllText($"{first.Home}/secret");
+
+        var spare = await NewUnusedHostAsync();
+        await spare.ExpectAsync(3, "members of that cluster still run", RestoreOn(spare));
+        Assert.False(Directory.Exists(spare.Home));
+        await Task.WhenAll(sites.Select(site => site.CrashAsync()));
+        var invitation = await spare.JsonAsync(RestoreOn(spare));
+
+        await InsertAsync(spare, 3);
+        Assert.Equal("1 2 3", await RowsAsync(spare));
+        Assert.Equal("7MB|77s|34603008|green|1", await spare.SqlAsync("""
+            SELECT current_setting('work_mem'), value, max_lag_bytes, pgraft_kv_get('colour'),
+                (SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{clerk}')
+            FROM pgraft.config, pgraft.failover WHERE name = 'lock_timeout'
+            """));
+        Assert.NotEqual(secret, File.ReadAllText($"{spare.Home}/secret"));
+        string saved = File.ReadAllText(
+            Directory.GetFiles(spare.Home, "settings.json", SearchOption.AllDirectories).Single());
+        Assert.All(
+            (string[])[secret.Trim(), "PRIVATE KEY", ":pgraft_replicator:"],
+            text => Assert.DoesNotContain(text, saved));
+
+        var (second, third) = (await AddAsync(invitation), await AddAsync(invitation));
+        await spare.AwaitHealthyAsync();
+        await spare.CrashAsync();
+        await Poll.UntilAsync(
+            "another server has taken over",
+            async () => await second.TrySqlAsync("INSERT INTO t VALUES (4)") == ""
+                || await third.TrySqlAsync("INSERT INTO t VALUES (4)") == "",
+            TimeSpan.FromSeconds(90));
+    }
+
+    [Fact]
+    public async Task The_whole_cluster_goes_back_in_time_and_a_wrong_target_costs_nothing()
+    {
+        var (sites, _) = await StartAsync(3, Archives);
+        var first = sites[0];
+        await first.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await InsertAsync(first, 2);
+        await first.SqlAsync("SELECT pg_create_restore_point('before it''s gone')");
+        await InsertAsync(first, 3);
+        await first.SqlAsync("SELECT pgraft_kv_put('colour', 'red')");
+
+        await first.ExpectAsync(3, "can only go back in time", "restore");
+        await first.ExpectAsync(3, "go back only to", "restore", "--to", "2 hours ago");
+        await sites[1].ExpectAsync(3, "not the primary", "restore", "--to", "1s ago");
+        await first.ExpectAsync(5, "ends before that target", "restore", "--to-point", "misspelt");
+        await first.AwaitHealthyAsync();
+        await InsertAsync(first, 4);
+
+        var invitation = await first.JsonAsync("restore", "--to-point", "before it's gone");
+
+        Assert.True(Directory.Exists($"{invitation["old_data"]}/base"));
+        Assert.Contains("read-only", await sites[1].TrySqlAsync("INSERT INTO t VALUES (9)"));
+        foreach (var site in sites[1..])
+        {
+            await site.ExpectAsync(0, "has joined", site.Join(invitation));
+        }
+
+        await first.AwaitHealthyAsync();
+        await first.AwaitAsync(0, "Node 2 is the primary", "switchover", "--to", "2");
+        await InsertAsync(sites[1], 5);
+        Assert.Equal("1 2 5", await RowsAsync(sites[1]));
+        Assert.Equal("red", await sites[1].SqlAsync("SELECT pgraft_kv_get('colour')"));
+
+        // The repository follows the new generation.
+        await ArchiveAsync(sites[1]);
+        Assert.Equal("1 2 5", await RowsOfCopyAsync());
+    }
+
+    [Fact]
+    public async Task A_copy_stops_at_a_time_and_neither_listens_nor_archives()
+    {
+        var (sites, _) = await StartAsync(1, Archives);
+        await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await InsertAsync(sites[0], 2);
+        await Poll.UntilAsync(
+            "the backup is old enough",
+            () => sites[0].SqlAsync("SELECT now() > restorable_from FROM pgraft.backup_plan"),
+            answer => answer == "t");
+        string time = await sites[0].SqlAsync("SET timezone = 'Asia/Kolkata'; SELECT now()");
+        await InsertAsync(sites[0], 3);
+        await ArchiveAsync(sites[0]);
+
+        Assert.Equal("1 2", await RowsOfCopyAsync("--to", time));
+
+        Assert.Empty(Directory.GetFiles(Repo, "*.history", SearchOption.AllDirectories));
+        await sites[0].ExpectAsync(3, "is in use", "restore", "--copy", "--repo", Repo);
+    }
+
+    [Theory]
+    [Trait("Category", "long")]
+    [InlineData("a new host")]
+    [InlineData("the primary")]
+    [InlineData("a member that is down")]
+    public async Task A_restore_that_is_killed_after_each_change_continues(string place)
+    {
+        var (sites, _) = await StartAsync(1, Archives);
+        var site = sites[0];
+        await site.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await InsertAsync(site, 2);
+        await site.SqlAsync("SELECT pg_create_restore_point('here')");
+        await InsertAsync(site, 3);
+        await ArchiveAsync(site);
+        await (place == "the primary" ? Task.CompletedTask : site.CrashAsync());
+        site = place == "a new host" ? await NewUnusedHostAsync() : site;
+
+        int cuts = await site.CutAtEachStepAsync([.. RestoreOn(site), "--to-point", "here"]);
+
+        Assert.InRange(cuts, 10, 500);
+        await InsertAsync(site, 4);
+        Assert.Equal("1 2 4", await RowsAsync(site));
+    }
+
+    private async Task<string> RowsOfCopyAsync(params string[] target)
+    {
+        var host = await NewHostAsync();
+        await host.ExpectAsync(
+            0, "The copy runs", ["restore", "--copy", "--repo", Repo, .. target]);
+        string[] answer = (await Command.RunAsync(
+            $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", host.Data, "-p", "5432", "-U",
+            TestRun.SuperUser, "-d", "postgres", "-c", """
+            SELECT string_agg(i::text, ' ' ORDER BY i), current_setting('archive_mode'),
+                current_setting('listen_addresses'), current_setting('shared_preload_libraries')
+            FROM t
+            """)).Trim().Split('|', 2);
+        Assert.Equal("off||", answer[1]);
+        return answer[0];
+    }
+}

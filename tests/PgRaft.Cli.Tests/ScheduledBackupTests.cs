@@ -1,0 +1,78 @@
+// pgraft backup on real servers, with Debian's pgBackRest.
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "slow")]
+public sealed class ScheduledBackupTests : BackupTest
+{
+    [Fact]
+    public async Task Backups_follow_the_primary_also_to_a_server_that_has_joined_later()
+    {
+        var (sites, invitation) = await StartAsync(3);
+        var first = sites[0];
+        await first.ExpectAsync(3, "not set up", "backup");
+        await sites[1].ExpectAsync(3, "not the primary", "backup", "setup", "--repo", Repo);
+
+        // The second host cannot use the repository, so nothing is archived yet.
+        string blocked = $"{sites[1].Home}/pgbackrest/pgbackrest.conf";
+        await sites[1].SqlAsync($"COPY (SELECT) TO PROGRAM 'mkdir -p {blocked}'");
+        await first.ExpectAsync(5, "node 2 does not reach", "backup", "setup", "--repo", Repo);
+        Assert.Equal("(disabled)", await first.SqlAsync("SHOW archive_command"));
+        Directory.Delete(blocked);
+        await first.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+
+        var late = await AddAsync(invitation);
+        await first.AwaitHealthyAsync();
+        await first.ExpectAsync(0, "", "backup", "setup", "--every", "1s");
+        await late.AwaitAsync(0, "Node 4 is the primary", "switchover", "--to", "4");
+        await InsertAsync(late, 2);
+        string timeline =
+            await late.SqlAsync("SELECT timeline FROM pgraft.cluster WHERE node_id = 4");
+        await Poll.UntilAsync(
+            "the new primary has made a backup by itself",
+            async () =>
+            {
+                await late.SqlAsync("SELECT pgraft.inspect_host()");
+                return (await late.JsonAsync("backup", "list"))["backups"]!.AsArray();
+            },
+            backups => backups.Any(backup => $"{backup!["timeline"]}" == timeline),
+            TimeSpan.FromSeconds(120));
+        await late.AwaitAsync(0, "Restorable from", "backup", "setup", "--every", "1d");
+
+        await first.ExpectAsync(0, "The backups restore, with the", "backup", "verify");
+        Assert.NotNull((await first.JsonAsync("backup", "list"))["plan"]);
+        Assert.Equal("t", await late.SqlAsync(
+            "SELECT verified_at IS NOT NULL AND verify_failure IS NULL FROM pgraft.backup_plan"));
+        Assert.False(Directory.Exists($"{first.Home}/verify"));
+
+        await InsertAsync(late, 4);
+        await late.AwaitHealthyAsync();
+        await BackupToolTests.AssertCopiesItselfAsync(first);
+    }
+
+    [Fact]
+    public async Task An_own_archive_goes_on_and_failures_are_findings()
+    {
+        string own = await TestRun.NewDirectoryAsync("archive");
+        var (sites, _) = await StartAsync(
+            1, $"archive_mode = on\narchive_command = 'cp %p ''{own}/%f'' # mine'\n");
+        var site = sites[0];
+        await site.ExpectAsync(0, "and to your own", "backup", "setup", "--repo", Repo);
+        await site.ExpectAsync(0, "and to your own", "backup", "setup", "--keep", "3 days");
+        await InsertAsync(site, 2);
+        string lost = await ArchiveAsync(site);
+        await InsertAsync(site, 3);
+        Assert.True(File.Exists($"{own}/{await ArchiveAsync(site)}"));
+
+        File.Delete(Directory.GetFiles(Repo, $"{lost}-*", SearchOption.AllDirectories).Single());
+        await site.ExpectAsync(1, "the archive goes on to", "backup", "verify");
+        await site.ExpectAsync(6, "backup: the test of a restore at", "check");
+        await site.ExpectAsync(0, "is complete", "backup");
+        await site.ExpectAsync(0, "The backups restore", "backup", "verify");
+
+        Directory.Move(Repo, $"{Repo}.gone");
+        await site.ExpectAsync(1, "no backups of pgraft are found", "backup");
+        string findings = await site.ExpectAsync(6, "does not reach the repository", "check");
+        Assert.Matches("backup: the backup at .* has failed", findings);
+        Assert.Contains("Warning: the backup at", (await site.TryRunAsync(["status"])).Output);
+    }
+}

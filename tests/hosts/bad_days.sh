@@ -1,0 +1,137 @@
+# shellcheck shell=bash disable=SC2154
+# Backups, restores and a recovery on Debian hosts, as docs/backups.md and docs/restore.md say.  Sourced
+# by run.sh, after steps.sh, whose helpers it uses.  All hosts share /mnt/backups.
+
+# shellcheck disable=SC2034
+readonly STEPS_OF_BAD_DAYS=(
+    one_command_sets_up_backups_which_pass_their_test
+    a_copy_has_the_rows_that_were_dropped
+    the_cluster_goes_back_in_time
+    one_of_three_continues_alone
+    the_repository_alone_is_enough_at_new_addresses
+)
+
+# The command to join that the last one has printed is run on these hosts.
+join_as_printed()
+{
+    local host invitation
+    invitation=$(grep -o 'pgraft join .*' <<<"$output")
+    for host in "$@"; do
+        run "$host" "$invitation"
+    done
+    await_healthy "$1"
+    require_units "$@"
+}
+
+# host, the ids: the table has exactly those.
+has_orders()
+{
+    [ "$(sql "$1" "SELECT string_agg(id::text, ' ' ORDER BY id) FROM orders" -d shop)" = "$2" ]
+}
+
+# host, id
+order()
+{
+    sql "$1" "INSERT INTO orders VALUES ($2) ON CONFLICT DO NOTHING" -d shop
+}
+
+# id, host, host
+order_on_any()
+{
+    order "$2" "$1" || order "$3" "$1"
+}
+
+step_one_command_sets_up_backups_which_pass_their_test()
+{
+    local host
+    rm -rf -- "${WORK:?}/shared/shop"
+    for host in 1 2 3; do
+        host_new "$host"
+        install_package "$host"
+    done
+    create_shop
+    sql 1 'ALTER TABLE orders ADD PRIMARY KEY (id)' -d shop
+    run 1 'pgraft init'
+    join_as_printed 2 3
+    run_without_warning 1 "$(command_of docs/backups.md 'backup setup')"
+    run 3 "$(command_of docs/backups.md 'backup list')"
+    printed full
+    order 1 1
+    run_without_warning 2 "$(command_of docs/backups.md 'backup verify')"
+    run 2 "! pgraft check | grep ': backup: '"
+}
+
+step_a_copy_has_the_rows_that_were_dropped()
+{
+    local command
+    order 1 2
+    sql 1 'SELECT now()' >"$WORK/before"
+    sql 1 'DROP TABLE orders' -d shop
+    run 1 'pgraft backup'
+    command=$(command_of docs/restore.md 'restore --copy')
+    run_without_warning 2 "${command/10 minutes ago/$(cat "$WORK/before")}"
+    run 2 "cd /; $(grep -oP 'To read it: \K.*' <<<"$output") -d shop -Atc 'SELECT sum(id) + 100 FROM orders'"
+    printed 103
+    run 2 "cd /; sudo -u postgres /usr/lib/postgresql/$MAJOR/bin/pg_ctl -D /var/lib/postgresql/copy stop"
+}
+
+step_the_cluster_goes_back_in_time()
+{
+    local command
+    command=$(command_of docs/restore.md 'pgraft restore --to '\')
+    run 1 "${command/10 minutes ago/$(cat "$WORK/before")}"
+    join_as_printed 2 3
+    require_units 1
+    host_crash 1
+    await 60 order_on_any 3 2 3
+    host_boot 1
+    await_healthy
+    await 30 has_orders 1 '1 2 3'
+}
+
+has_no_majority()
+{
+    [ "$(sql "$1" 'SELECT worker, quorum FROM pgraft.health' -d 'options=-cdefault_transaction_read_only=on')" = 'RUNNING|f' ]
+}
+
+step_one_of_three_continues_alone()
+{
+    local host invitation
+    host_crash 2
+    host_crash 3
+    await 60 on 1 'pgraft status | grep "pgraft recover"'
+    await 60 on 1 "$(command_of docs/restore.md 'pgraft recover')"
+    order 1 4
+    run 1 'pgraft recover'
+    invitation=$(grep -o 'pgraft join .*' <<<"$output")
+
+    # One after the other: together they would be a majority of the old cluster.
+    for host in 2 3; do
+        host_boot "$host"
+        await 60 has_no_majority "$host"
+        run "$host" "$invitation"
+    done
+    await_healthy
+    await 30 has_orders 1 '1 2 3 4'
+}
+
+step_the_repository_alone_is_enough_at_new_addresses()
+{
+    local host segment
+    order 1 5
+    segment=$(sql 1 'SELECT pg_walfile_name(pg_switch_wal())')
+    await 60 on 1 "find /mnt/backups -name '$segment-*' | grep ."
+    for host in 1 2 3; do
+        host_destroy "$host"
+    done
+    for host in 4 5 6; do
+        host_new "$host"
+        install_package "$host"
+    done
+    run_without_warning 4 "$(command_of docs/restore.md 'restore --repo /')"
+    join_as_printed 5 6
+    require_units 4
+    host_crash 4
+    await 60 order_on_any 6 5 6
+    await 30 has_orders 5 '1 2 3 4 5 6'
+}
