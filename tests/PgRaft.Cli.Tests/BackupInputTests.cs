@@ -105,6 +105,15 @@ public sealed class BackupInputTests
         hasGap,
         new Recovery("b", 2, null, null, "000000010000000000000005", fork).HasGap(end, Segment));
 
+    [Theory]
+    [InlineData("1\t0/50\ta\n", "1\t0/50\ta\n")]
+    [InlineData("1\t0/50\ta\n\n2\t0/60\tb\n", "1\t0/50\ta\n\n2\t0/60\tb\n")]
+    [InlineData("1\t0/50\ta\n\n2\t0/90\tb\n\n3\t0/40\tc\n", "1\t0/40\tc\n")]
+    [InlineData("1\t0/50\ta\n\n2\t0/90\tb\n\n13\t0/90\tc\n", "1\t0/50\ta\n\n2\t0/90\tc\n")]
+    public void A_history_names_only_timelines_that_the_recovery_has_reached(
+        string written, string corrected) =>
+        Assert.Equal(corrected, Wal.WithoutUnreached(written));
+
     [Fact]
     public void What_release_1_3_stores_with_a_backup_is_read()
     {

@@ -89,6 +89,29 @@ public sealed class RestoreTests : BackupTest
     }
 
     [Fact]
+    public async Task A_cluster_goes_back_to_a_point_before_its_last_timelines()
+    {
+        var (sites, _) = await StartAsync(1, Archives);
+        var site = sites[0];
+        await site.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        string label = (string)(await site.JsonAsync("backup", "list"))["backups"]![0]!["label"]!;
+        await site.SqlAsync("SELECT pg_create_restore_point('early')");
+        await InsertAsync(site, 2);
+        await site.SqlAsync("SELECT pg_create_restore_point('late')");
+        await site.ExpectAsync(0, "this server alone", "restore", "--to-point", "late");
+        await InsertAsync(site, 3);
+
+        // A backup of the new generation may be under way.
+        await site.AwaitAsync(
+            0, "this server alone", "restore", "--to-point", "early", "--backup", label);
+
+        await InsertAsync(site, 4);
+        Assert.Equal("1 4", await RowsAsync(site));
+        await ArchiveAsync(site);
+        Assert.Equal("1 4", await RowsOfCopyAsync("--backup", label));
+    }
+
+    [Fact]
     public async Task A_copy_stops_at_a_time_and_neither_listens_nor_archives()
     {
         var (sites, _) = await StartAsync(1, Archives);

@@ -121,6 +121,7 @@ internal sealed class RestoredCopy(
                 pg_last_xact_replay_timestamp() AS last_commit_at
             """);
         uint timeline = Wal.TimelineOf((string)end["segment"]!)!.Value;
+        Files.Edit($"{directory}/{Wal.Directory}/{timeline:X8}.history", Wal.WithoutUnreached);
         ulong lsn = Wal.ReadHistory(directory, timeline)[^1].Lsn;
         if (recovery.HasGap(lsn, ControlFile.Read(installation, directory)!.SegmentBytes))
         {

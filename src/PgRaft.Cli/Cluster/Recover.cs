@@ -32,7 +32,10 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
     {
         try
         {
-            local.Execute($"SELECT {local.Schema}.pgraft_failover(true) WHERE pg_is_in_recovery()");
+            local.Execute($"""
+                SELECT {local.Schema}.pgraft_failover(true) FROM pgraft.failover
+                WHERE primary_id <> current_setting('pgraft.node_id')::integer
+                """);
         }
         catch (CommandException e) when (e.Code == ExitCode.Refused)
         {
@@ -40,7 +43,10 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         }
 
         // In "strict" no commit is acknowledged until a standby has joined.
-        return local.IsTrue("(SELECT mode = 'strict' FROM pgraft.failover)")
+        return local.IsTrue("""
+            (SELECT mode = 'strict' AND phase = 'running' AND NOT pg_is_in_recovery()
+            FROM pgraft.failover)
+            """)
             ? null
             : (string?)local.Value(
                 "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)");

@@ -30,6 +30,18 @@ internal static partial class Wal
     public static Fork[] ReadHistory(string data, uint timeline) =>
         ParseHistory(Files.TryRead($"{data}/{Directory}/{timeline:X8}.history"));
 
+    /// <summary>PostgreSQL continues the history of the timeline that a recovery was told to
+    /// follow, also if it has ended before that began. The file then goes backwards, and names
+    /// timelines that the data has never had. This gives the true one.</summary>
+    public static string WithoutUnreached(string history)
+    {
+        var forks = ParseHistory(history);
+        int parent = Array.FindIndex(forks, fork => fork.Lsn >= forks[^1].Lsn);
+        var lines = HistoryLine().Matches(history);
+        var (kept, last) = (lines[parent].Groups[1], lines[^1].Groups[1]);
+        return history[..(kept.Index + kept.Length)] + history[(last.Index + last.Length)..];
+    }
+
     public static string SegmentName(uint timeline, ulong lsn, ulong segmentBytes) =>
         $"{timeline:X8}{lsn >> 32:X8}{(uint)lsn / segmentBytes:X8}";
 
