@@ -30,7 +30,8 @@ public sealed class SlowMemberGuardTests
         var clock = Stopwatch.StartNew();
         await leader.PutAsync("after", "v", TestCluster.Limit);
 
-        Assert.InRange(clock.Elapsed, TimeSpan.Zero, 50 * Way);
+        // Up to 32 messages to a far member are under way, and this network delays each in turn.
+        Assert.InRange(clock.Elapsed, TimeSpan.Zero, Puts / 2 * Way);
     }
 
     // Of five, two are fast; one of these is removed, and one of the slow ones must do.
