@@ -36,9 +36,7 @@ public sealed class OperationTests : ProgramTest
 
         await second.ExpectAsync(0, "Node 3 is removed", "remove", "node 3");
         await third.ExpectAsync(3, "--replace", third.Join(invitation));
-        await third.ExpectAsync(3, "a member that runs", [.. third.Join(invitation), "--replace"]);
-        await third.CrashAsync();
-        await third.ExpectAsync(0, "has joined", [.. third.Join(invitation), "--replace"]);
+        await third.AwaitAsync(0, "has joined", [.. third.Join(invitation), "--replace"]);
         Assert.True(Directory.Exists($"{Directory.GetDirectories(third.Home, "old.*")[0]}/raft"));
         await first.AwaitHealthyAsync();
         await AssertOrdersAsync(first, third);

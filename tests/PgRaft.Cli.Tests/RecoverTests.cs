@@ -39,6 +39,18 @@ public sealed class RecoverTests : ProgramTest
     }
 
     [Fact]
+    public async Task A_member_that_has_its_majority_is_not_stopped_to_join_another_cluster()
+    {
+        var (_, invitation) = await NewClusterAsync();
+        var (other, _) = await NewClusterAsync();
+        string pid = other.Pid;
+
+        await other.ExpectAsync(3, "a member that runs", [.. other.Join(invitation), "--replace"]);
+
+        Assert.Equal(pid, other.Pid);
+    }
+
+    [Fact]
     public async Task A_member_moves_to_another_address_and_can_be_the_primary_there()
     {
         var (first, invitation) = await NewClusterAsync();
