@@ -47,7 +47,7 @@ public sealed class MajorVersionTests : ServerTest
 
     // Whoever starts the new server too early has a member that forgot everything: it must wait.
     [Theory(Explicit = true)]
-    [InlineData(15, false)]
+    [InlineData(15, false, Traits = ["Category", "release"])]
     [InlineData(14, true)]
     public async Task A_member_keeps_its_place_through_pg_upgrade(int from, bool isStartedTooEarly)
     {

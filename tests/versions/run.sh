@@ -165,7 +165,8 @@ test_together()
         PGRAFT_BINDIRS+=${bindir:+ $version=$bindir}
     done
     export PGRAFT_BINDIR PGRAFT_BINDIRS
-    run_tests PgRaft.Upgrade.Tests -explicit only -class '*MajorVersionTests'
+    run_tests PgRaft.Upgrade.Tests -explicit only -class '*MajorVersionTests' \
+        ${is_core:+-preEnumerateTheories -trait- Category=release}
 }
 
 main()
