@@ -49,9 +49,7 @@ internal sealed record PgBackRest(string Program, string Directory)
 
     public static string Find()
     {
-        string program = $"{Environment.GetEnvironmentVariable("PATH")}:/usr/bin".Split(':')
-            .Where(Path.IsPathRooted).Select(directory => $"{directory}/pgbackrest")
-            .FirstOrDefault(File.Exists)
+        string program = Programs.Find("pgbackrest", "/usr/bin")
             ?? throw new CommandException(
                 ExitCode.Failed, "backups need pgBackRest, which is not installed",
                 $"Install the package pgbackrest, {Oldest} or later, on every server's host.");

@@ -240,10 +240,10 @@ internal sealed class RestoredCopy(
                     .Select(s => ConfigText.Line(s.Name, s.Value!))));
     }
 
-    // The title of the startup process has the file that it replays.
+    // The log names each file that the recovery has fetched.
     private string? WhyNotReady()
     {
-        int pid = _server.Postmaster ?? throw new CommandException(
+        _ = _server.Postmaster ?? throw new CommandException(
             ExitCode.Failed, "the recovery has failed",
             detail: string.Join('\n', Files.Read(LogFile).Split('\n').TakeLast(10)));
         return Files.Read($"{directory}/postmaster.pid").Contains("\nready") ? null

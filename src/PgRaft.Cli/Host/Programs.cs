@@ -14,6 +14,12 @@ internal static class Programs
     private static readonly string[] CallersVariables =
         ["PGRAFT_TOKEN", "PGDATA", "PGUSER", "PGPASSWORD", "PGSERVICE", "NOTIFY_SOCKET"];
 
+    /// <summary>In PATH, and then in the given directories; null = it is not installed.</summary>
+    public static string? Find(string name, params string[] directories) =>
+        $"{Environment.GetEnvironmentVariable("PATH")}".Split(':').Concat(directories)
+            .Where(Path.IsPathRooted).Select(directory => $"{directory}/{name}")
+            .FirstOrDefault(File.Exists);
+
     /// <summary>As the server's user; returns its standard output.</summary>
     public static string Run(string program, params string[] arguments) =>
         Checked(program, TryRun(program, arguments));

@@ -49,10 +49,7 @@ internal sealed class PgBouncer : IDisposable
     public bool IsPaused { get; private set; }
 
     /// <summary>The one in PATH, or where packages put it.</summary>
-    public static string Find() =>
-        $"{Environment.GetEnvironmentVariable("PATH")}:/usr/sbin:/usr/bin".Split(':')
-            .Where(Path.IsPathRooted).Select(directory => $"{directory}/pgbouncer")
-            .FirstOrDefault(File.Exists)
+    public static string Find() => Programs.Find("pgbouncer", "/usr/sbin", "/usr/bin")
         ?? throw new CommandException(
             ExitCode.Failed, "a pooler needs PgBouncer, which is not installed",
             $"Install the package pgbouncer, {Oldest} or later. Its own service is not needed.");
