@@ -122,7 +122,7 @@ ifdef NEXT
 override ARTIFACTS := $(TOP)/artifacts/next
 CORE_OPTIONS := -p:PgRaftNextVersion=true -p:Optimize=false -p:DebugType=none \
 	--artifacts-path $(ARTIFACTS)/dotnet
-export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.4"'
+export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.5"'
 export COPT := -O0 -g0 -w
 endif
 RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes a second private PostgreSQL beside the staged one, in which pgraft is what
-# the next release could be: protocol and data versions one higher, version 1.4,
+# the next release could be: protocol and data versions one higher, version 1.5,
 # an update script for the extension.  For the tests of upgrades.
 #
 #	build/stage-next.sh
@@ -23,8 +23,8 @@ install_next()
     say "stage-next: installing the next release"
     make -C "$PGRAFT_ROOT" --no-print-directory install NEXT=1 \
         DESTDIR="$NEXT_STAGE" PG_CONFIG="$PG_CONFIG" >&2
-    install -m 644 "$RELEASE/pgraft--1.3--1.4.sql" "$extension/"
-    sed -i "s/^default_version = .*/default_version = '1.4'/" "$extension/pgraft.control"
+    install -m 644 "$RELEASE/pgraft--1.4--1.5.sql" "$extension/"
+    sed -i "s/^default_version = .*/default_version = '1.5'/" "$extension/pgraft.control"
     chmod -R a+rX "$NEXT_STAGE"
 }
 

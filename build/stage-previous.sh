@@ -13,8 +13,8 @@
 
 [ -n "${PGRAFT_STAGE:-}" ] || PGRAFT_STAGE=$PGRAFT_ROOT/artifacts/stage
 
-# Release 1.2.
-readonly COMMIT=79093c766e4a01737cc6b1a2e7b999d46592f28f
+# Release 1.3.
+readonly COMMIT=fee974db3beff0ab55d649a3cff52e502990977f
 readonly TREE=$PGRAFT_ROOT/artifacts/previous/$COMMIT
 readonly PREVIOUS_STAGE=$PGRAFT_STAGE-previous
 

@@ -13,7 +13,7 @@ x-shared: &shared
   PGRAFT_SECRET: ${PGRAFT_SECRET:-only for a demonstration, because everybody knows it}
 
 x-container: &container
-  image: ${PGRAFT_IMAGE:-pgraft:1.3-pg15}
+  image: ${PGRAFT_IMAGE:-pgraft:1.4-pg15}
   restart: unless-stopped
   stop_grace_period: 2m
   healthcheck:

@@ -1,7 +1,7 @@
 # docs/operate/kubernetes.md explains each of these.
 
 # "make image" builds it. Push it to a registry that your nodes reach.
-image: pgraft:1.3-pg15
+image: pgraft:1.4-pg15
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 

@@ -12,7 +12,7 @@
 
 /* Tests of upgrades build a next release (make NEXT=1). */
 #ifndef PGRAFT_VERSION
-#define PGRAFT_VERSION "1.3"
+#define PGRAFT_VERSION "1.4"
 #endif
 
 /* ---- guc.c: settings ---- */

@@ -118,8 +118,8 @@ public sealed class MixedClusterTests : ServerTest
                 + $"SELECT pgraft_add_node(2, '127.0.0.1', {old.RaftPort})"));
 
         Assert.Equal("55000", error.SqlState);
-        const string Why = "node 2 \\(pgraft 1.3\\) reads data up to version 5, "
-            + "but node 1 \\(pgraft 1.4\\) has version 6";
+        const string Why = "node 2 \\(pgraft 1.4\\) reads data up to version 5, "
+            + "but node 1 \\(pgraft 1.5\\) has version 6";
         Assert.Matches(Why, error.Detail);
         Assert.Matches($"node 1 is refused, connecting from .*{Why}", old.Log());
         Assert.Equal(1L, await cluster[1].ScalarAsync<long>("SELECT count(*) FROM pgraft.nodes"));
@@ -138,13 +138,13 @@ public sealed class MixedClusterTests : ServerTest
 
         await leader.WaitForLogAsync(
             $"connection to node 3 .* failed: node 3 refused the connection: node {leader.NodeId} "
-            + @"\(pgraft 1.3\) speaks peer protocol 1 to 2, but node 3 \(pgraft 1.4\) speaks 3");
+            + @"\(pgraft 1.4\) speaks peer protocol 1 to 2, but node 3 \(pgraft 1.5\) speaks 3");
         await leader.WaitForLogAsync(
-            @"node 3 is refused, connecting from .*: node 3 \(pgraft 1.4\) speaks peer protocol 3, "
-            + $@"but node {leader.NodeId} \(pgraft 1.3\) speaks 1 to 2");
+            @"node 3 is refused, connecting from .*: node 3 \(pgraft 1.5\) speaks peer protocol 3, "
+            + $@"but node {leader.NodeId} \(pgraft 1.4\) speaks 1 to 2");
         Assert.True(await leader.PutAsync("goes on", "without it"));
         Assert.Contains(
-            "1.4|critical|node 3 and this node cannot work together",
+            "1.5|critical|node 3 and this node cannot work together",
             await FindingsAsync(leader, "versions"));
         await Poll.UntilAsync(
             "it knows that it is alone",

@@ -29,7 +29,7 @@ public sealed class PreviousReleaseTests : ServerTest
         await UpgradeAsync(cluster, load, third);
         await third.ExecuteAsync("SET pgraft.read_consistency = current; TABLE probe");
         await RunAsync(third, "takes writes", "status");
-        await SetAsync(cluster, third, leader: second, "runs release 1.2");
+        await SetAsync(cluster, third, leader: second, "in force");
         await FailOverAsync(cluster, load, primary: third, leader: first);
         await UpgradeAsync(cluster, load, second);
         await FailOverAsync(cluster, load, primary: first, leader: second);
@@ -107,7 +107,7 @@ public sealed class PreviousReleaseTests : ServerTest
         await cluster.SettledAsync(Patience);
     }
 
-    // Only a leader of the new release takes a change that a server has tried.
+    // A leader of either release takes a change that a server has tried.
     private static Task<CommandResult> SetAsync(
         ManagedCluster cluster, TestServer server, TestServer leader, string answer) =>
         Poll.UntilAsync(

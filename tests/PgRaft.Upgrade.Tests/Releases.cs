@@ -7,9 +7,9 @@ namespace PgRaft.Upgrade.Tests;
 
 internal static class Releases
 {
-    public const string PreviousVersion = "1.2";
-    public const string NowVersion = "1.3";
-    public const string NextVersion = "1.4";
+    public const string PreviousVersion = "1.3";
+    public const string NowVersion = "1.4";
+    public const string NextVersion = "1.5";
 
     private static readonly Lazy<string> LazyNext = new(FindNext);
 

@@ -55,14 +55,14 @@ public sealed class RollingUpgradeTests : ServerTest
         await load.StopAsync();
         foreach (var server in cluster.Servers)
         {
-            Assert.Equal("1.3", await ExtensionAsync(server));
+            Assert.Equal("1.4", await ExtensionAsync(server));
             await server.ExecuteAsync(steps.Update);
             Assert.Equal(Releases.NextVersion, await ExtensionAsync(server));
         }
 
         var last = await cluster.LeaderAsync();
         Assert.Equal(
-            ["data version|6|", "extension|1.4|", "versions|1.4|"],
+            ["data version|6|", "extension|1.5|", "versions|1.5|"],
             await Poll.UntilAsync(
                 "the upgrade shows as finished", () => last.RowsAsync(steps.Check),
                 rows => rows.All(row => row.EndsWith('|')), Patience));
@@ -94,7 +94,7 @@ public sealed class RollingUpgradeTests : ServerTest
         Assert.Equal(before, await server.RowsAsync(Surface));
         Assert.Equal("kept", await server.ScalarAsync<string>("SELECT v FROM own"));
         Assert.Equal(
-            "1.3|warning|the library has version 1.4|Run ALTER EXTENSION pgraft UPDATE in this "
+            "1.4|warning|the library has version 1.5|Run ALTER EXTENSION pgraft UPDATE in this "
                 + "database.",
             Assert.Single(await server.RowsAsync(
                 "SELECT value, severity, finding, advice FROM pgraft.settings_check "
@@ -102,7 +102,7 @@ public sealed class RollingUpgradeTests : ServerTest
 
         await server.ExecuteAsync(new Steps(new DocPage(Page, Section)).Update);
 
-        Assert.Equal("1.4", await ExtensionAsync(server));
+        Assert.Equal("1.5", await ExtensionAsync(server));
         var after = await server.RowsAsync(Surface);
         Assert.Empty(before.Except(after));
         Assert.StartsWith(
@@ -114,7 +114,7 @@ public sealed class RollingUpgradeTests : ServerTest
             "SELECT uncommitted FROM pgraft.log_stats"));
         Assert.Equal($"127.0.0.1:{server.RaftPort}", await server.ScalarAsync<string>(
             "SELECT pgraft_get_leader_address()"));
-        Assert.Equal("1.4||", Assert.Single(await server.RowsAsync(
+        Assert.Equal("1.5||", Assert.Single(await server.RowsAsync(
             "SELECT value, severity, finding FROM pgraft.settings_check "
             + "WHERE name = 'extension'")));
     }

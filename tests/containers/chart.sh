@@ -5,7 +5,7 @@
 readonly KUBERNETES_STEPS=(no_values install wrong_values eviction deleted_primary killed_primary cut_off_primary
     silent_name_server all_pods_deleted lost_volumes scaling settings new_image lost_majority new_secret
     witness_and_replica lone_first_member backups bucket short_names pages)
-readonly PUSHED_IMAGE=registry.example.com/pgraft:1.3-pg15
+readonly PUSHED_IMAGE=registry.example.com/pgraft:1.4-pg15
 readonly CHART=$PGRAFT_ROOT/docker/chart
 readonly SET=db-pgraft
 

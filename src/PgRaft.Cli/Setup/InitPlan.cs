@@ -65,8 +65,8 @@ internal sealed class InitPlan(
         ("current_setting('is_superuser') = 'off'", "this needs a superuser", "Set PGUSER to one."),
         (
             "NOT EXISTS (SELECT FROM pg_available_extension_versions "
-                + "WHERE name = 'pgraft' AND version = '1.3')",
-            "pgraft 1.3 is not installed for this PostgreSQL",
+                + "WHERE name = 'pgraft' AND version = '1.4')",
+            "pgraft 1.4 is not installed for this PostgreSQL",
             "Install the package for its version."),
     ];
 

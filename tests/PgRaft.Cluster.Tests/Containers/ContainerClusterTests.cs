@@ -10,7 +10,7 @@ namespace PgRaft.Cluster.Tests.Containers;
 
 public sealed class ContainerClusterTests : IAsyncDisposable
 {
-    private const string Image = "pgraft:1.3-pg15";
+    private const string Image = "pgraft:1.4-pg15";
     private const string Founders = "1=pgraft1:7001,2=pgraft2:7001,3=pgraft3:7001";
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);

@@ -55,7 +55,7 @@ public sealed partial class HealthTests : ServerTest
         await Poll.UntilAsync(
             "a follower has heard its leader only",
             () => follower.RowsAsync(alive),
-            rows => rows[0] == $"{leader.NodeId}|True|1.3"
+            rows => rows[0] == $"{leader.NodeId}|True|1.4"
                 && rows[1].StartsWith($"{other.NodeId}||", StringComparison.Ordinal));
     }
 

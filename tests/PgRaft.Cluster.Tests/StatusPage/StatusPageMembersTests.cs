@@ -210,7 +210,7 @@ public sealed class StatusPageMembersTests : StatusPageTest
             v => PageView.Fields(v.Member(other.NodeId), "Role", "Answers", "Lag", "Replication")
                 .SequenceEqual(["not reachable", "no", $"{Puts}", "unreachable"])
                 && v.Node["Members that answer"] == "2");
-        Assert.Equal("1.3", down.Member(other.NodeId)["Version"]);
+        Assert.Equal("1.4", down.Member(other.NodeId)["Version"]);
 
         // It was heard last when it was killed, however late it is.
         var heard = HeardAt(down, other);

@@ -1,4 +1,4 @@
-\echo Use "ALTER EXTENSION pgraft UPDATE TO '1.4'" to load this file. \quit
+\echo Use "ALTER EXTENSION pgraft UPDATE TO '1.5'" to load this file. \quit
 
 -- What an update may do: a new function, a column more at the end of a view, another comment. What
 -- users call and refer to stays.
