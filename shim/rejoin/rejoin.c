@@ -5,7 +5,7 @@
  * pg_rewind needs a data directory that nobody uses.  When the worker ends with status 2, the
  * postmaster ends all its children and is about to start them again; in between it is
  * replaced by a new one (replication/crash_restart.c).  The new postmaster finds the task
- * before it has opened a port, has the program pgraft carry it out (src/PgRaft.Cli/Rejoin),
+ * before it has opened a port, has the program pgraft carry it out (src/PgRaft.Cli/Data/Copy),
  * and replaces itself once more, because it had read settings and control file before.
  *
  * The task is a file in data_dir, which outlives whatever happens on the way: any later start

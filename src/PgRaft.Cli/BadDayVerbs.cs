@@ -1,14 +1,13 @@
 // The verbs for bad days: backup, restore, recover, move and rotate; see Verbs.cs.
 // Threading: one thread. Failure: CommandException.
 using System.CommandLine;
-using PgRaft.Cli.Backup;
-using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Commands;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Input;
-using PgRaft.Cli.Rotation;
-using PgRaft.Cli.Setup;
-using static PgRaft.Cli.Input.BackupOptions;
-using static PgRaft.Cli.Input.Options;
+using PgRaft.Cli.Jobs;
+using PgRaft.Cli.Member;
+using static PgRaft.Cli.Member.BackupOptions;
+using static PgRaft.Cli.Member.Options;
 
 namespace PgRaft.Cli;
 

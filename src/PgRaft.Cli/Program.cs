@@ -4,7 +4,6 @@
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Rejoin;
 
 namespace PgRaft.Cli;
 

@@ -1,8 +1,8 @@
-// The verb of containers; see Verbs.cs and Container/Supervisor.cs.
+// The verb of containers; see Verbs.cs and Services/Container/Supervisor.cs.
 // Threading: one thread. Failure: CommandException.
 using System.CommandLine;
-using PgRaft.Cli.Container;
-using static PgRaft.Cli.Input.Options;
+using PgRaft.Cli.Services;
+using static PgRaft.Cli.Member.Options;
 
 namespace PgRaft.Cli;
 

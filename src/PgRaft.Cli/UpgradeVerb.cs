@@ -2,11 +2,10 @@
 // Threading: one thread. Failure: CommandException.
 using System.CommandLine;
 using System.Globalization;
+using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Input;
-using PgRaft.Cli.Setup;
-using PgRaft.Cli.Upgrade;
-using static PgRaft.Cli.Input.Options;
+using PgRaft.Cli.Member;
+using static PgRaft.Cli.Member.Options;
 
 namespace PgRaft.Cli;
 

@@ -1,14 +1,13 @@
 // The verbs with their options and help, and what each of them runs.
 // Threading: one thread. Failure: CommandException.
 using System.CommandLine;
-using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Input;
-using PgRaft.Cli.Pooler;
-using PgRaft.Cli.Setup;
-using PgRaft.Cli.Witness;
-using static PgRaft.Cli.Input.LoginOptions;
-using static PgRaft.Cli.Input.Options;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Services;
+using static PgRaft.Cli.Commands.LoginOptions;
+using static PgRaft.Cli.Member.Options;
 
 namespace PgRaft.Cli;
 

@@ -1,8 +1,7 @@
 // Times and repositories as people type and save them, and what a restore makes of a catalog.
 using System.Text.Json.Nodes;
-using PgRaft.Cli.Backup;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Tests;
 
@@ -79,7 +78,7 @@ public sealed class BackupInputTests
     public void A_backup_off_the_present_history_is_never_chosen()
     {
         var origin = new Origin("shop", 1, []);
-        BaseBackup Made(string label, int hoursAgo, uint timeline, ulong lsn) =>
+        StoredBackup Made(string label, int hoursAgo, uint timeline, ulong lsn) =>
             new(label, "full", Now.AddHours(-hoursAgo), timeline, lsn, 0, origin);
         var catalog = new Catalog(
             [

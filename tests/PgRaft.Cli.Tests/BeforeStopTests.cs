@@ -1,8 +1,8 @@
 // pgraft before-stop on real servers. Its unit runs under a real systemd in tests/hosts.
 using System.Text.Json.Nodes;
 using Npgsql;
-using PgRaft.Cli.Cluster;
-using PgRaft.Cli.Setup;
+using PgRaft.Cli.Commands;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,6 +1,6 @@
 // What "pgraft run" makes of a container's command, variables and file, and single decisions.
-using PgRaft.Cli.Cluster;
-using PgRaft.Cli.Container;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Tests;
 

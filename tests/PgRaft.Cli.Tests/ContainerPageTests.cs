@@ -1,7 +1,7 @@
 // The blocks of the pages on containers are run by the steps of tests/containers, which take too
 // long for every change. These tests notice at once if no step runs a block.
 using System.Text.RegularExpressions;
-using PgRaft.Cli.Container;
+using PgRaft.Cli.Services;
 using PgRaft.Cluster.Tests.Docs;
 
 namespace PgRaft.Cli.Tests;

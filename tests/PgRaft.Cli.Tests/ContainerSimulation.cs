@@ -2,7 +2,7 @@
 // changes and questions get no answer. Each question is a step of its own, and a running host gets
 // a new roster late. A roster names the former hosts whose volumes exist, as the chart's does.
 // Threading: one test. Failure: Violation says what has happened, and the seed repeats it.
-using PgRaft.Cli.Container;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Tests;
 
@@ -128,7 +128,7 @@ internal sealed class ContainerSimulation
         var former = _boxes.Skip(count).Where(box => box.HasVolume)
             .Where(_ => _withheld != Withheld.FormerHosts).Select(box => box.Host);
         _roster = new(
-            [.. _boxes.Take(count).Select(box => new Input.Endpoint(box.Host, 5432))], [], [],
+            [.. _boxes.Take(count).Select(box => new Endpoint(box.Host, 5432))], [], [],
             ["db*", .. former]);
         Array.ForEach(_boxes[count..], box => box.IsUp = false);
         Wanted.Where(box => !box.IsUp).ToList().ForEach(Start);

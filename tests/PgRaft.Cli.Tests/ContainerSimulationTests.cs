@@ -1,5 +1,5 @@
 // The search for a second cluster, and the proof that this search would find one.
-using PgRaft.Cli.Container;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Tests;
 

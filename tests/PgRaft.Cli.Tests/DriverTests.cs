@@ -1,8 +1,7 @@
 // The strings of "pgraft uri --for", each with its driver.
 using System.Diagnostics;
 using Npgsql;
-using PgRaft.Cli.Cluster;
-using PgRaft.Cli.Input;
+using PgRaft.Cli.Commands;
 using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Cli.Tests;

@@ -1,9 +1,9 @@
 // The user's configuration files, and the program's own.
 using System.Text.Json;
-using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Setup;
-using PgRaft.Cli.Witness;
+using PgRaft.Cli.Member;
 using PgRaft.Consensus.Storage;
 using PgRaft.Core;
 

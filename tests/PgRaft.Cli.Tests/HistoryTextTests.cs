@@ -1,6 +1,6 @@
 // What "pgraft history" prints.
 using System.Text.Json.Nodes;
-using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Commands;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,7 +1,6 @@
 // pgraft init on servers that are in use: it keeps what they have, or changes nothing.
 using Npgsql;
-
-using PgRaft.Cli.Setup;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,6 +1,6 @@
 // Times, addresses and tokens as people type and save them.
 using System.Text;
-using PgRaft.Cli.Input;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 
@@ -10,9 +10,9 @@ public sealed class InputTests
     public void Only_a_password_that_cannot_be_guessed_is_hashed_in_one_round()
     {
         Assert.StartsWith(
-            "SCRAM-SHA-256$1:", Cluster.ReplicationLogin.VerifierOf(JoinToken.NewPassword()));
-        Assert.StartsWith("SCRAM-SHA-256$4096:", Cluster.ReplicationLogin.VerifierOf("decade"));
-        Assert.StartsWith("SCRAM-SHA-256$4096:", Cluster.ReplicationLogin.VerifierOfNobody());
+            "SCRAM-SHA-256$1:", ReplicationLogin.VerifierOf(JoinToken.NewPassword()));
+        Assert.StartsWith("SCRAM-SHA-256$4096:", ReplicationLogin.VerifierOf("decade"));
+        Assert.StartsWith("SCRAM-SHA-256$4096:", ReplicationLogin.VerifierOfNobody());
     }
 
     [Theory]

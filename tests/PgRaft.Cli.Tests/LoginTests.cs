@@ -1,6 +1,6 @@
 // pgraft hba, and what pgraft check says of servers that admit different clients.
 using System.Text;
-using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Commands;
 
 namespace PgRaft.Cli.Tests;
 

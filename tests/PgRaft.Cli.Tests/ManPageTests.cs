@@ -1,6 +1,5 @@
 // The manual page has all that --help has. tests/packages/run.sh checks that it is installed.
 using System.CommandLine;
-using PgRaft.Cli.Input;
 using Command = System.CommandLine.Command;
 
 namespace PgRaft.Cli.Tests;

@@ -1,4 +1,6 @@
 // Applications behind a pooler in transaction mode, with no retries, while the primary changes.
+using PgRaft.Cli.Commands;
+
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "long")]
@@ -58,7 +60,7 @@ public sealed class PooledDriverTests : ClientTest
     [Fact]
     public async Task Each_driver_reaches_the_primary_and_a_standby_and_a_copy_may_wait()
     {
-        await StartAsync([.. Cluster.Drivers.All.Select(driver => driver.Name)]);
+        await StartAsync([.. Drivers.All.Select(driver => driver.Name)]);
         await StartPoolerAsync(isNew: true);
         await StartPoolerAsync(isNew: true);
         await Sites[0].ExpectAsync(0, $":{Sites[2].Port}/postgres?target", "uri", "--direct");

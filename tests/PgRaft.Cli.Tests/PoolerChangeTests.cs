@@ -2,6 +2,7 @@
 // cluster, and each leaves it healthy.
 using System.Diagnostics;
 using Npgsql;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Tests;
 
@@ -160,7 +161,7 @@ public sealed class PoolerChangeTests : PoolerTest
         await _second.KillAsync();
 
         await AwaitStatesAsync(primary, "not connected, serving");
-        string name = Pooler.PoolerSettings.Read(_second.Directory).Name;
+        string name = PoolerSettings.Read(_second.Directory).Name;
         await primary.ExpectAsync(0, "is removed", "remove", name);
         await primary.ExpectAsync(2, "there is no pooler", "remove", name);
         await AwaitStatesAsync(primary, "serving");

@@ -1,7 +1,7 @@
 // What a pooler reads, without a server.
 using System.Text.Json.Nodes;
-using PgRaft.Cli.Cluster;
-using PgRaft.Cli.Pooler;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,6 +1,7 @@
 // Who gets through a pooler, what it holds, and which servers it accepts. One server is enough.
 using Npgsql;
-using PgRaft.Cli.Setup;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Tests;
 
@@ -162,7 +163,7 @@ public sealed class PoolerLoginTests : PoolerTest
 
     private static async Task ItsRoleCanDoNothingElseAsync(Site site, TestPooler pooler)
     {
-        var own = Pooler.PoolerSettings.Read(pooler.Directory);
+        var own = PoolerSettings.Read(pooler.Directory);
         await site.SqlAsync("GRANT pgraft_monitor TO app");
         await using var app = await pooler.OpenAsync();
         await using var session = await TestServer.OpenAsync(

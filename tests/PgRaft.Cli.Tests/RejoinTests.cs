@@ -1,6 +1,7 @@
 // The parts of a rewind or a copy that need no server.
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Rejoin;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

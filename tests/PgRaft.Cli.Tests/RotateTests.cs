@@ -3,9 +3,8 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
-using PgRaft.Cli.Cluster;
-using PgRaft.Cli.Input;
-using PgRaft.Cli.Setup;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,7 +1,8 @@
 // What pgraft rotate stores and sends (formats.md), without servers.
 using System.Security.Cryptography;
 using System.Text.Json;
-using PgRaft.Cli.Rotation;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

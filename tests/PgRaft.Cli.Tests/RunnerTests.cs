@@ -1,7 +1,8 @@
 // The runner of operations, with steps that only note that they were called.
+using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Input;
-using PgRaft.Cli.Setup;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Tests;
 

@@ -2,9 +2,9 @@
 // the application's sessions are all against them.
 using System.Text.RegularExpressions;
 using Npgsql;
-using PgRaft.Cli.Cluster;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Rejoin;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,8 +1,8 @@
 // What pgraft upgrade reads and writes, without a server.
 using System.Text.Json;
+using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Setup;
-using PgRaft.Cli.Upgrade;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

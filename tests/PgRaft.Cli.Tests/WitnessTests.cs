@@ -1,6 +1,6 @@
 // Two servers and a witness.
-using PgRaft.Cli.Setup;
-using PgRaft.Cli.Witness;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,7 +1,6 @@
 // The PostgreSQL server on this host: where its files are, and what they say while it is down.
 // Threading: one thread. Failure: CommandException.
 using System.Globalization;
-using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Host;
 

@@ -3,7 +3,6 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
-using PgRaft.Cli.Input;
 
 namespace PgRaft.Cli.Host;
 

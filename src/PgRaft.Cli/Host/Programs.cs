@@ -1,7 +1,6 @@
 // Runs other programs, without a shell, and without the caller's settings for libpq.
 // Threading: blocks the caller. Failure: CommandException with what the program has printed.
 using System.Diagnostics;
-using PgRaft.Cli.Cluster;
 
 namespace PgRaft.Cli.Host;
 

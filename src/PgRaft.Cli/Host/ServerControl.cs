@@ -2,6 +2,7 @@
 // "pgraft run", or pg_ctl.
 // Threading: blocks the caller. Failure: CommandException with the end of the server's log.
 using System.Text;
+using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Host;
 
@@ -20,7 +21,7 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
             Stop();
         }
 
-        if (server.Postmaster is null && !Container.Service.AskToStart(server))
+        if (server.Postmaster is null && !Service.AskToStart(server))
         {
             var words = launch.Options.Select(o => $"'{o.Replace("'", @"'\''")}'");
             Check("start", Run(
@@ -100,7 +101,7 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
         {
             output.Step("Warning", $"this server will not start after a reboot: {remedy}");
         }
-        else if (!Systemd.IsRunning && !Files.Exists(Container.Service.PathOf(server)))
+        else if (!Systemd.IsRunning && !Files.Exists(Service.PathOf(server)))
         {
             output.Step("Reboot", "there is no systemd; something else has to start this server");
         }

@@ -22,7 +22,7 @@ internal static partial class ServerFinder
     public static LocalServer Find(string? given)
     {
         given ??= Environment.GetEnvironmentVariable("PGDATA");
-        if (Setup.OwnService.In(given) is { } service)
+        if (OwnService.In(given) is { } service)
         {
             throw service.NoServer();
         }

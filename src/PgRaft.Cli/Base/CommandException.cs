@@ -1,0 +1,57 @@
+// A failure as the user sees it: what happened, a detail, what to do, and the exit code.
+// Threading: immutable.
+using System.ComponentModel;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using Npgsql;
+using PgRaft.Cli.Host;
+using PgRaft.Core;
+
+namespace PgRaft.Cli.Base;
+
+internal sealed class CommandException(
+    ExitCode code, string message, string? hint = null, string? detail = null) : Exception(message)
+{
+    public ExitCode Code => code;
+
+    public string? Hint => hint;
+
+    public string? Detail => detail;
+
+    /// <summary>It is null unless the error comes from a server.</summary>
+    public string? SqlState { get; private init; }
+
+    public static CommandException From(Exception error) => error switch
+    {
+        CommandException known => known,
+        PostgresException sql => new(
+            CodeOf(sql.SqlState), sql.MessageText.Replace("pgraft: ", ""), sql.Hint, sql.Detail)
+        {
+            SqlState = sql.SqlState,
+        },
+        PgraftException core => new(ExitCode.Failed, core.Message, core.Hint, core.Detail),
+        NpgsqlException => new(
+            ExitCode.Unfinished, "the server did not answer, and the outcome is unknown",
+            "Look at \"pgraft status\".", error.GetBaseException().Message),
+        UnauthorizedAccessException or IOException { HResult: Libc.AccessDenied } => new(
+            ExitCode.Failed, error.Message,
+            "Run pgraft as root or as the server's user, who needs that access in both cases."),
+        IOException or Win32Exception or SocketException or CryptographicException =>
+            new(ExitCode.Failed, error.Message),
+        _ => new(ExitCode.Unfinished, "internal error", "Please report it.", error.ToString()),
+    };
+
+    /// <summary>Returns the same failure with another exit code and additional advice.</summary>
+    public CommandException With(ExitCode newCode, string advice) =>
+        new(newCode, Message, $"{hint} {advice}".Trim(), detail) { SqlState = SqlState };
+
+    private static ExitCode CodeOf(string sqlState) => sqlState switch
+    {
+        PostgresErrorCodes.InvalidParameterValue => ExitCode.Usage,
+        PostgresErrorCodes.ObjectNotInPrerequisiteState => ExitCode.Refused,
+        PostgresErrorCodes.CannotConnectNow => ExitCode.Unavailable,
+        PostgresErrorCodes.StatementCompletionUnknown or PostgresErrorCodes.AdminShutdown
+            or PostgresErrorCodes.QueryCanceled => ExitCode.Unfinished,
+        _ => ExitCode.Failed,
+    };
+}

@@ -1,0 +1,69 @@
+// Waits for something that a server only shows when it is asked, and shows the user what it is
+// waiting for.
+// Threading: blocks the caller. Failure: CommandException with the last reason.
+using System.Diagnostics;
+
+namespace PgRaft.Cli.Base;
+
+internal static class Wait
+{
+    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan TellAfter = TimeSpan.FromSeconds(2);
+
+    /// <param name="output">Shows the reason.</param>
+    /// <param name="limit">It starts again with each new reason, because a new reason is
+    /// progress.</param>
+    /// <param name="whyNot">Returns the reason to wait, or null when the wait is over. An
+    /// unavailable server counts as a reason.</param>
+    public static void For(Output output, TimeSpan limit, Func<string?> whyNot)
+    {
+        var (total, stalled) = (Stopwatch.StartNew(), Stopwatch.StartNew());
+        var reasons = new HashSet<string>();
+        while (Ask(whyNot) is { } reason)
+        {
+            if (reasons.Add(reason))
+            {
+                stalled.Restart();
+            }
+
+            if (stalled.Elapsed > limit)
+            {
+                throw new CommandException(
+                    ExitCode.Unfinished, $"no progress for {limit.TotalSeconds:0} s: {reason}");
+            }
+
+            if (total.Elapsed > TellAfter)
+            {
+                output.Progress("Waiting", reason);
+            }
+
+            Pause(Rest);
+        }
+    }
+
+    /// <summary>Tries again while a server is unavailable.</summary>
+    public static T Get<T>(Output output, TimeSpan limit, Func<T> get)
+    {
+        T result = default!;
+        For(output, limit, () =>
+        {
+            result = get();
+            return null;
+        });
+        return result;
+    }
+
+    public static void Pause(TimeSpan time) => Thread.Sleep(time);
+
+    private static string? Ask(Func<string?> whyNot)
+    {
+        try
+        {
+            return whyNot();
+        }
+        catch (CommandException e) when (e.Code is ExitCode.Unavailable or ExitCode.Unfinished)
+        {
+            return e.Message;
+        }
+    }
+}

@@ -1,0 +1,228 @@
+// Finds a member to talk to: the local server if it hears a leader, or else the first other member
+// that does.
+// Threading: one caller; other members are asked at the same time. Failure: CommandException with
+// the reason of each server.
+using System.Text.Json.Nodes;
+using Npgsql;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using ServerListFile = PgRaft.Server.Database.ServerListFile;
+
+namespace PgRaft.Cli.Client;
+
+/// <summary>What one server has answered.</summary>
+/// <param name="Session">It is null if the server has not answered.</param>
+/// <param name="Database">Its row of pgraft.database, with cluster, seen_by and quorum.</param>
+/// <param name="Problem">Why it has not answered.</param>
+internal sealed record Answer(Session? Session, JsonObject? Database, string? Problem)
+{
+    /// <summary>A read replica takes no orders, so a member is asked as well.</summary>
+    public bool IsOfReplica { get; init; }
+
+    public bool IsInformed =>
+        !IsOfReplica && Database is not null && (string?)Database["state"] != "unknown";
+}
+
+internal sealed class ClusterAccess(LocalServer server, Output output)
+{
+    private const string DatabaseQuery = """
+        SELECT current_setting('pgraft.cluster_id') AS cluster, d.*,
+            current_setting('pgraft.node_id')::integer AS seen_by, h.quorum
+        FROM pgraft.database d, pgraft.health h
+        """;
+
+    private const int ReportLimitMs = 2500;
+
+    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>The servers to ask instead of the local one, on a host that is not a member
+    /// yet.</summary>
+    public Endpoint[]? Contacts { get; init; }
+
+    /// <summary>It is null if the cluster was set up by hand.</summary>
+    public ReplicationLogin? Login { get; init; } =
+        ReplicationLogin.Parse(Files.Read(server.PasswordFile));
+
+    public LocalServer Server => server;
+
+    /// <summary>The rewind or copy that kept this host's server from answering when it was last
+    /// asked, or null if there was none.</summary>
+    public Activity? Activity { get; private set; }
+
+    /// <summary>Parses the file "servers", which the worker writes (ServerListFile.cs).</summary>
+    public static Dictionary<int, Endpoint> ParseServerList(string text)
+    {
+        var servers = new Dictionary<int, Endpoint>();
+        foreach (string[] words in text.Split('\n').Select(line => line.Split(' ', 2)))
+        {
+            if (int.TryParse(words[0], out int id) && Endpoint.OfMember(words[^1]) is { } address)
+            {
+                servers[id] = address;
+            }
+        }
+
+        return servers;
+    }
+
+    /// <summary>Returns the answers with the best one first. Only that one's session is still
+    /// open.</summary>
+    public List<Answer> Ask()
+    {
+        List<Answer> answers = Contacts is null ? [AskLocal()] : [];
+        List<Task<Answer>> pending = answers is [{ IsInformed: true }] || Login is null ? [] :
+        [
+            .. (Contacts ?? [.. SavedServers().Values]).Select(member => Task.Factory.StartNew(
+                () => Ask($"{member}", () => Login.Open(member, Session.Brief)),
+                TaskCreationOptions.LongRunning)),
+        ];
+        while (pending.Count > 0 && !answers.Any(a => a.IsInformed))
+        {
+            int done = Task.WaitAny([.. pending]);
+            answers.Add(pending[done].Result);
+            pending.RemoveAt(done);
+        }
+
+        pending.ForEach(late => late.ContinueWith(task => task.Result.Session?.Dispose()));
+        answers = [.. answers.OrderBy(a => !a.IsInformed).ThenBy(a => a.Session is null)];
+        answers[1..].ForEach(other => other.Session?.Dispose());
+        return answers;
+    }
+
+    public Session Open()
+    {
+        var answers = Ask();
+        var session = answers[0].Session ?? throw new CommandException(
+            ExitCode.Unavailable, "no member of a cluster answers",
+            detail: string.Join('\n', answers.Select(a => a.Problem)));
+        session.Seconds = Session.Patient;
+        return session;
+    }
+
+    /// <summary>Opens a session for a call that changes the cluster.</summary>
+    public Session OpenForOrder()
+    {
+        var session = Open();
+        session.Execute("SET pgraft.request_timeout = '30s'");
+        session.ShowWarnings(output);
+        return session;
+    }
+
+    public Session OpenPrimary() => OpenPrimary(Session.Patient);
+
+    public Session OpenPrimary(int seconds)
+    {
+        var login = Login ?? throw Journal.NotSetUp();
+        using var any = Open();
+        any.Seconds = seconds;
+        return login.Open(FindPrimary(any), seconds);
+    }
+
+    /// <summary>Returns the rows of pgraft.cluster. A server that does not report is given its last
+    /// known address.</summary>
+    public JsonArray Members(Session session)
+    {
+        var saved = SavedServers();
+        var members = session.Rows("""
+            SELECT node_id, zone, address, role, sync, timeline, lag_bytes,
+                extract(epoch FROM lag)::float8 AS lag_seconds, note
+            FROM pgraft.cluster ORDER BY node_id
+            """);
+        foreach (var member in members)
+        {
+            if (saved.TryGetValue((int)member!["node_id"]!, out var last))
+            {
+                member["address"] ??= $"{last.Host}:{last.Port}";
+            }
+
+            if (Activity is { } own && own.NodeId == (int)member["node_id"]!)
+            {
+                member["note"] = own.Text;
+            }
+        }
+
+        return members;
+    }
+
+    /// <summary>The servers' addresses, as this host's worker last knew them.</summary>
+    public Dictionary<int, Endpoint> SavedServers() =>
+        ParseServerList(Files.Read($"{server.RaftDirectory}/servers"));
+
+    /// <summary>The same for the read replicas.</summary>
+    public Dictionary<int, Endpoint> SavedReplicas() => ParseServerList(string.Join(
+        '\n',
+        Files.Read($"{server.RaftDirectory}/servers").Split('\n')
+            .Where(line => line.StartsWith(ServerListFile.ReplicaMark, StringComparison.Ordinal))
+            .Select(line => string.Join(' ', line.Split(' ').Skip(1).Take(2)))));
+
+    private static Answer Ask(string name, Func<Session> open)
+    {
+        Session? session = null;
+        try
+        {
+            session = open();
+            return new(session, session.Row(DatabaseQuery), null)
+            {
+                IsOfReplica = session.IsTrue(
+                    "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0"),
+            };
+        }
+        catch (CommandException e)
+        {
+            session?.Dispose();
+            string problem = e.SqlState
+                is PostgresErrorCodes.UndefinedTable or PostgresErrorCodes.InvalidCatalogName
+                ? "the database postgres lacks the extension pgraft, or its version is before 1.2; "
+                    + "\"pgraft init\" on the primary repairs a cluster, or begins a new one"
+                : e.Message.Replace($"{name}: ", "") + (e.Detail is null ? "" : $": {e.Detail}");
+            return new(null, null, $"{name}: {problem}");
+        }
+    }
+
+    // It tries for a while, because a new leader lists no primary until the primary has reported to
+    // it.
+    private Endpoint FindPrimary(Session any)
+    {
+        for (long giveUpMs = Environment.TickCount64 + ReportLimitMs; ; Wait.Pause(Rest))
+        {
+            try
+            {
+                var primary = Members(any).FirstOrDefault(m => (string?)m!["role"] == "primary");
+                return Endpoint.OfMember((string?)primary?["address"])
+                    ?? throw new CommandException(
+                        ExitCode.Unavailable, "the cluster has no primary",
+                        "See \"pgraft status\".");
+            }
+            catch (CommandException e)
+                when (e.Code == ExitCode.Unavailable && Environment.TickCount64 < giveUpMs)
+            {
+                // The next turn of the loop asks again.
+            }
+        }
+    }
+
+    private Answer AskLocal()
+    {
+        var answer = Ask("this server", () => Session.OpenLocal(server, Session.Brief));
+        Activity = answer.Session is null ? FindActivity() : null;
+        return Activity is null
+            ? answer
+            : answer with { Problem = $"this server: {Activity.Text}" };
+    }
+
+    // The result only explains why the server has not answered, so a failure to get it is ignored.
+    private Activity? FindActivity()
+    {
+        try
+        {
+            string directory = Files.Exists(server.RaftDirectory) || server.Major is not { } major
+                ? server.RaftDirectory
+                : Installation.Find(server, major).Setting(server, "pgraft.data_dir");
+            return TaskProgress.Read(
+                Path.Combine(server.Data, directory), isRunning: server.Postmaster is not null);
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,105 @@
+// The roles of members and of tokens, with their rights and their lines in pg_hba.conf.
+// Threading: one thread. Failure: CommandException; each change is one transaction.
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+
+namespace PgRaft.Cli.Client;
+
+internal static class ClusterRoles
+{
+    private const string Role = ReplicationLogin.Role;
+
+    public static string[] RulesFor(string[] networks) =>
+    [
+        .. networks.DefaultIfEmpty("all").SelectMany(network => (string[])
+        [
+            $"hostssl replication,postgres {Role} {network} scram-sha-256",
+            $"hostssl postgres +pgraft_join {network} scram-sha-256",
+        ]),
+        $"host all,replication {Role},+pgraft_join all reject",
+    ];
+
+    /// <summary>Whether a rule of pg_hba.conf is about these roles.</summary>
+    public static bool IsOwnRule(string rule) =>
+        rule.Split(' ', ',').Any(word => word is Role or "+pgraft_join");
+
+    /// <summary>Creates the roles and the extension, unless the roles exist.</summary>
+    public static void Create(Session session, ReplicationLogin login)
+    {
+        if (!Exist(session))
+        {
+            Install(session, login, "ALTER EXTENSION pgraft UPDATE");
+        }
+    }
+
+    /// <summary>Adds what is missing. The extension keeps its version, because other members may
+    /// still run an older release.</summary>
+    public static void Repair(Session session, ReplicationLogin login) =>
+        Install(session, login, "");
+
+    /// <summary>Sets this cluster's password, and revokes all tokens. This is for a database that
+    /// comes from another cluster or generation, whose password and tokens must not open this
+    /// one.</summary>
+    public static void TakeOver(Session session, ReplicationLogin login, bool updates = false)
+    {
+        Install(session, login, updates ? "ALTER EXTENSION pgraft UPDATE" : "");
+        session.AllowWrites();
+        session.Value(Generation.EndTokens);
+    }
+
+    /// <summary>Drops pgraft's roles. The extension stays, because the user may have had it
+    /// before.</summary>
+    public static void Drop(Session session)
+    {
+        if (Exist(session))
+        {
+            session.AllowWrites();
+            session.Execute(HowToDrop(session)!);
+        }
+    }
+
+    /// <summary>Returns the statements that drop pgraft's roles, or null if none of them
+    /// exists.</summary>
+    public static string? HowToDrop(Session session) => (string?)session.Value($"""
+        (SELECT format('DROP OWNED BY %s; DROP ROLE %1$s;', string_agg(rolname, ', '))
+        FROM pg_roles
+        WHERE rolname IN ('pgraft_join', '{Role}') OR rolname ~ '^pgraft_pooler_[0-9a-f]+$'
+        HAVING count(*) > 0)
+        """);
+
+    public static bool Exist(Session session) =>
+        session.IsTrue("to_regrole($1) IS NOT NULL", Role);
+
+    private static void Install(Session session, ReplicationLogin login, string update)
+    {
+        string schema = session.IsTrue("to_regnamespace('public') IS NULL") ? "pgraft" : "public";
+        session.Execute($"""
+            BEGIN READ WRITE;
+            CREATE SCHEMA IF NOT EXISTS {schema};
+            CREATE EXTENSION IF NOT EXISTS pgraft SCHEMA {schema};
+            {update}
+            """);
+        foreach (string role in (string[])["pgraft_join", Role])
+        {
+            if (session.IsTrue("to_regrole($1) IS NULL", role))
+            {
+                session.Execute($"CREATE ROLE {role}");
+            }
+        }
+
+        session.Execute($"""
+            ALTER ROLE {Role} LOGIN REPLICATION VALID UNTIL 'infinity'
+                PASSWORD '{ReplicationLogin.VerifierOf(login.Password)}';
+            GRANT pgraft_admin, pg_monitor TO {Role};
+            GRANT CONNECT ON DATABASE postgres TO {Role}, pgraft_join;
+            GRANT USAGE ON SCHEMA {session.Schema} TO {Role};
+            GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean),
+                pg_stat_file(text, boolean), pg_read_binary_file(text),
+                pg_read_binary_file(text, bigint, bigint, boolean),
+                pgraft.add_token, pgraft.revoke_token TO {Role};
+            GRANT USAGE ON SCHEMA pgraft TO pgraft_join;
+            GRANT EXECUTE ON FUNCTION pgraft.enroll TO pgraft_join;
+            COMMIT
+            """);
+    }
+}

@@ -1,0 +1,226 @@
+// One connection to the database "postgres". Arguments go as text, and rows come back as JSON.
+//
+// Over the network the server has to prove that it knows the password, bound to this very TLS
+// connection (SCRAM with channel binding). So its certificate need not be known. Sessions are
+// read-only unless they say otherwise: a primary without a majority admits no others.
+// Threading: one thread at a time. Failure: CommandException.
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+using System.Text.Json.Nodes;
+using Npgsql;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Services;
+
+namespace PgRaft.Cli.Client;
+
+internal sealed class Session : IDisposable
+{
+    /// <summary>Seconds to wait for a connection or an answer, if a hanging server can be
+    /// skipped.</summary>
+    public const int Brief = 3;
+
+    /// <summary>Seconds to wait if the work depends on that very server.</summary>
+    public const int Patient = 90;
+
+    private const int MostConnectSeconds = 10;
+
+    private readonly NpgsqlDataSource _source;
+    private readonly NpgsqlConnection _connection;
+
+    private bool _isNotified;
+
+    private Session(Endpoint server, int seconds, NpgsqlConnectionStringBuilder settings)
+    {
+        (Server, Seconds) = (server, seconds);
+        (settings.Host, settings.Port) = (server.Host, server.Port);
+        settings.Database ??= "postgres";
+        (settings.Timeout, settings.CancellationTimeout) =
+            (Math.Min(seconds, MostConnectSeconds), -1);
+        (settings.ApplicationName, settings.ClientEncoding) = ("pgraft", "UTF8");
+        settings.Options ??= $"{OwnConnections.Options} -c default_transaction_read_only=on";
+        settings.SslNegotiation = SslNegotiation.Postgres;
+        (settings.Pooling, settings.IncludeErrorDetail) = (false, true);
+        settings.GssEncryptionMode = GssEncryptionMode.Disable;
+        settings.Passfile = FindPasswordFile(OwnConnections.TakeCertificateVariables());
+        _source = new NpgsqlSlimDataSourceBuilder(settings.ConnectionString)
+            .EnableTransportSecurity()
+            .UseSslClientAuthenticationOptionsCallback(ConfigureTls)
+            .ConfigureTypeLoading(types => types.EnableTypeLoading(false)).Build();
+        try
+        {
+            _connection = _source.OpenConnection();
+            _connection.Notification += (_, _) => _isNotified = true;
+            if (_connection.PostgreSqlVersion.Major >= OwnConnections.FirstWithTransactionTimeout)
+            {
+                Execute("SET transaction_timeout = 0");
+            }
+        }
+        catch (Exception e)
+        {
+            _source.Dispose();
+            throw e is PostgresException ? CommandException.From(e) : new CommandException(
+                ExitCode.Unavailable, $"{server}: {e.GetBaseException().Message}");
+        }
+    }
+
+    public Endpoint Server { get; }
+
+    /// <summary>How long an answer may take.</summary>
+    public int Seconds { get; set; }
+
+    /// <summary>The certificates that the server has presented, its own first. Without TLS there
+    /// are none.</summary>
+    public byte[][] Certificates { get; private set; } = [];
+
+    /// <summary>It is false while the extension is still at version 1.2.</summary>
+    public bool HasPoolers => IsTrue("to_regclass('pgraft.poolers') IS NOT NULL");
+
+    /// <summary>The quoted schema of the extension's functions.</summary>
+    public string Schema => field ??= (string)Value(
+        "(SELECT extnamespace::regnamespace FROM pg_extension WHERE extname = 'pgraft')")!;
+
+    /// <summary>Logs in as psql would: with the user's name, or with PGUSER, PGPASSWORD and
+    /// ~/.pgpass.</summary>
+    public static Session OpenLocal(LocalServer server, int seconds, string? database = null)
+    {
+        var socket = server is { Postmaster: not null, Socket: { } found }
+            ? found
+            : throw new CommandException(ExitCode.Unavailable, $"no server runs in {server.Data}");
+
+        Session As(string user) =>
+            new(socket, seconds, new() { Username = user, Database = database });
+
+        string name = Environment.GetEnvironmentVariable("PGUSER")
+            ?? Variables.FindSuperuser()
+            ?? (Environment.UserName is [_, ..] own ? own : "postgres");
+        try
+        {
+            return As(name);
+        }
+        catch (CommandException e) when (name != "postgres"
+            && e.SqlState == PostgresErrorCodes.InvalidAuthorizationSpecification)
+        {
+            return As("postgres");
+        }
+    }
+
+    public static Session Open(Endpoint server, string user, string password, int seconds) =>
+        new(server, seconds, LoginOf(user, password, options: null));
+
+    /// <summary>Opens a session that is not read-only. Like an application's, it is admitted only
+    /// while the primary may commit.</summary>
+    public static Session OpenAsClient(
+        Endpoint server, string user, string password, int seconds) =>
+        new(server, seconds, LoginOf(user, password, OwnConnections.Options));
+
+    public void ShowWarnings(Output output) => _connection.Notice += (_, notice) => output.Step(
+        notice.Notice.InvariantSeverity == "WARNING" ? "Warning" : "Notice",
+        notice.Notice.MessageText.Replace("pgraft: ", ""));
+
+    public void AllowWrites() => Execute("SET default_transaction_read_only = off");
+
+    /// <summary>In the mode "strict" a server that is alone would wait for a standby, which may
+    /// need this session's very commits to join.</summary>
+    public void CommitLocallyIfAlone() => Execute("""
+        SELECT set_config('synchronous_commit', 'local', false)
+        WHERE (SELECT count(*) = 1 FROM pgraft.nodes)
+        """);
+
+    /// <summary>Writes the cluster's state to a new file on the server's host.</summary>
+    public void SaveState(string path)
+    {
+        Execute("SET pgraft.request_timeout = '10min'");
+        Value($"{Schema}.pgraft_backup($1)", path);
+    }
+
+    public JsonNode? Value(string expression, params object?[] arguments) =>
+        Execute($"SELECT to_json({expression})::text", arguments) is { } json
+            ? JsonNode.Parse(json)
+            : null;
+
+    public bool IsTrue(string condition, params object?[] arguments) =>
+        (bool?)Value(condition, arguments) == true;
+
+    /// <summary>It is also false if the installed version of the extension lacks the
+    /// function.</summary>
+    public bool MayCall(string function) =>
+        IsTrue("has_function_privilege(to_regproc($1), 'EXECUTE')", function);
+
+    public JsonArray Rows(string query, params object?[] arguments) =>
+        Value($"(SELECT json_agg(r) FROM ({query}) r)", arguments)?.AsArray() ?? [];
+
+    public JsonObject Row(string query, params object?[] arguments) =>
+        Value($"(SELECT r FROM ({query}) r)", arguments)!.AsObject();
+
+    public string? Execute(string sql, params object?[] arguments)
+    {
+        try
+        {
+            using var command = new NpgsqlCommand(sql, _connection) { CommandTimeout = Seconds };
+            foreach (object? argument in arguments)
+            {
+                command.Parameters.Add(
+                    new NpgsqlParameter<string?> { TypedValue = argument?.ToString() });
+            }
+
+            return command.ExecuteScalar() as string;
+        }
+        catch (NpgsqlException e)
+        {
+            throw CommandException.From(e);
+        }
+        catch (InvalidOperationException)
+        {
+            throw new CommandException(ExitCode.Failed, $"the connection to {Server} was lost");
+        }
+    }
+
+    /// <summary>Returns at once if a notification has arrived since the last call.</summary>
+    public void AwaitNotification(int limitMs)
+    {
+        _ = _isNotified || _connection.Wait(limitMs);
+        _isNotified = false;
+    }
+
+    public void Dispose()
+    {
+        _connection.Dispose();
+        _source.Dispose();
+    }
+
+    private static NpgsqlConnectionStringBuilder LoginOf(
+        string user, string password, string? options) => new()
+        {
+            Username = user,
+            Password = password,
+            Options = options,
+            SslMode = SslMode.Require,
+            ChannelBinding = ChannelBinding.Require,
+            RequireAuth = "ScramSHA256",
+        };
+
+    private void ConfigureTls(SslClientAuthenticationOptions tls)
+    {
+        // The password verifies the server, so nothing is downloaded to check its certificate.
+        tls.CertificateChainPolicy = new()
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+        };
+        var accepts = tls.RemoteCertificateValidationCallback;
+        tls.RemoteCertificateValidationCallback = (sender, own, chain, errors) =>
+        {
+            Certificates = own is null ? [] :
+                [own.GetRawCertData(), .. chain!.ChainPolicy.ExtraStore.Select(c => c.RawData)];
+            return accepts?.Invoke(sender, own, chain, errors) ?? errors == SslPolicyErrors.None;
+        };
+    }
+
+    // Npgsql cannot find the file itself, because HOME was removed from the environment.
+    private static string? FindPasswordFile(Dictionary<string, string> taken) =>
+        (Environment.GetEnvironmentVariable("PGPASSFILE")
+            ?? $"{taken.GetValueOrDefault("HOME")}/.pgpass") is var file && File.Exists(file)
+            ? file
+            : null;
+}

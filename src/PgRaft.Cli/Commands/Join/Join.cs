@@ -1,0 +1,128 @@
+// pgraft join: copies the database to this host and makes it a member.
+//
+// To undo it, the copy is deleted only while it is known to be one: the cluster's database, never
+// promoted, of a server without a vote.
+// Threading: one thread. Failure: CommandException; see Runner.
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Jobs;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed partial class Join(Journal journal, SetupOptions options, Output output)
+    : NewMember(journal, options, output)
+{
+    public const string Verb = "join";
+
+    public override IReadOnlyList<Step> Steps => Progress.IsRewind ? RewindSteps :
+    [
+        new(Progress.Preparing, Prepare, Restore),
+        new(DataCopy.Copying, () => Data.Copy(Cluster, Options), () => Data.Discard()),
+        new(DataCopy.Placing, () => Data.Place(), TakeCopyBack),
+        new(Starting, Start, Step.Nothing) { Check = RequireCopy },
+        AddingStep,
+    ];
+
+    private DataCopy Data => new(Journal, Installation, Output);
+
+    /// <param name="options">What the user has chosen.</param>
+    /// <param name="server">The server on this host, which may have no data directory yet.</param>
+    /// <param name="output">Receives the progress and the result.</param>
+    /// <param name="contact">Any member.</param>
+    /// <param name="token">Reads the token. It is not called when a join is continued.</param>
+    public static ExitCode Run(
+        SetupOptions options, LocalServer server, Output output, Endpoint contact,
+        Func<JoinToken> token)
+    {
+        using var exclusive = new SetupLock(server);
+        var journal = Journal.Read(server);
+        if (journal is null || (journal.Progress.IsDone && !IsMember(journal, contact, output)))
+        {
+            journal = new JoinPlan(options, server, output)
+                .Begin(contact, Enrollment.Fetch(contact, token()), journal?.Membership);
+        }
+
+        journal.RequireSame(Verb, options, options.IsReplica);
+        if (journal.Progress.IsDone && server.Postmaster is null)
+        {
+            throw new CommandException(
+                ExitCode.Unavailable,
+                $"this server is node {journal.Membership.Member.NodeId}, and is down",
+                "Start it. If its data is lost, run \"pgraft reinit\".");
+        }
+
+        journal.Progress.Contact = contact;
+        var join = new Join(journal, options, output);
+        new Runner(join).Complete();
+        StopUnit.Of(server)?.Add(output);
+        Files.Delete($"{server.Home}/{Enrollment.FileName}");
+        int id = journal.Membership.Member.NodeId;
+        var result = new Admission(join.Cluster, options.StallLimit, output).AwaitFollowing(id);
+        new HostNeeds(server).Warn(output);
+        new BackupUpkeep(server).Keep(mayBackUp: false);
+        new StateCopy(server).Keep(output);
+        result["old_data"] = join.Data.DisposeOfOld();
+        output.Result(result, $"Node {id} has joined. {Admission.Outlook(result)}");
+        return ExitCode.Done;
+    }
+
+    protected override void Configure(Configuration configuration) =>
+        new JoinPlan(Options, Server, Output)
+            .Configure(Membership, Enrollment.Read(Server), configuration);
+
+    // Whether this server is already a member of the contact's cluster. Another cluster would not
+    // accept this server's password.
+    private static bool IsMember(Journal journal, Endpoint contact, Output output)
+    {
+        // A join that was cut short may have moved the old member's password away.
+        var cluster = new ClusterAccess(journal.Server, output) { Contacts = [contact] };
+        using var session = cluster.Login is null ? null : cluster.Ask()[0].Session;
+        return session is not null && Admission.HasJoined(session, journal);
+    }
+
+    private void Prepare()
+    {
+        new Secrets(Server).Take(Enrollment.Read(Server), Membership.Member);
+        Data.SetAside();
+    }
+
+    private void Restore()
+    {
+        if (Progress.Old is { WasMember: true } old && Files.Exists(old.Aside))
+        {
+            Output.Step("Old data", $"stays in {old.Aside}: it was a member's, and must not start");
+            return;
+        }
+
+        Data.PutOldBack();
+    }
+
+    private void RequireCopy()
+    {
+        if (Installation.SystemId(Server.Data) != Membership.SystemId
+            || !Files.Exists($"{Server.Data}/standby.signal"))
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"\"{Server.Data}\" is no longer the copy that pgraft has made",
+                "It is left as it is. Stop the server, move that data away, and undo the join.");
+        }
+    }
+
+    private void TakeCopyBack()
+    {
+        if (Server.Major is not null)
+        {
+            RequireCopy();
+            Control.Stop();
+            if (Server.Config != Server.Data)
+            {
+                Configuration.Remove();
+            }
+        }
+
+        Data.TakeBack();
+        Configuration.RemoveSettings();
+    }
+}

@@ -1,0 +1,212 @@
+// pgraft recover: this server continues alone after the majority is permanently lost.
+//
+// pgraft_recover_cluster() decides whether that is allowed, and compares the survivors' Raft logs.
+// Their WAL is compared here. If the command is cut after that call, it continues with the
+// promotion. A read replica has no such log, and first becomes a member (Promotion.cs).
+// Threading: one thread. Failure: CommandException.
+using System.Text.Json.Nodes;
+using Npgsql;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Recover(ClusterAccess cluster, Output output)
+{
+    // More WAL on an older timeline has diverged, so the timeline counts first. A survivor that has
+    // restarted without a majority does not know the cluster's state, so only PostgreSQL is asked.
+    private const string Position = """
+        SELECT current_setting('pgraft.node_id')::integer AS node_id,
+            NOT pg_is_in_recovery() AS is_primary,
+            is_replica, NOT is_replica AND (SELECT quorum FROM pgraft.health) AS has_majority,
+            (SELECT max(('x' || left(name, 8))::bit(32)::bigint) FROM pg_ls_waldir()
+                WHERE name ~ '^[0-9A-F]{24}$') AS timeline,
+            CASE WHEN pg_is_in_recovery()
+                THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
+                ELSE pg_current_wal_flush_lsn() END AS lsn,
+            pg_is_in_recovery() AND pg_last_wal_receive_lsn() IS NULL AS may_have_more,
+            pg_last_xact_replay_timestamp() AS last_commit_at
+        FROM (SELECT current_setting('pgraft.replica_of') <> '' AS is_replica) kind
+        """;
+
+    private const string IsAlone = "(SELECT count(*) = 1 FROM pgraft.nodes)";
+
+    private static readonly TimeSpan ReplayRest = TimeSpan.FromSeconds(1);
+
+    /// <summary>Has this server appointed, and returns why it is not the primary yet, or null once
+    /// it is. This accepts any loss of commits, so it is only for the one member of a cluster that
+    /// has begun again.</summary>
+    public static string? WhyNotPrimary(Session local)
+    {
+        try
+        {
+            // The cluster may have been lost in a failover that had just appointed this server.
+            local.Execute($"""
+                SELECT {local.Schema}.pgraft_failover(true) FROM pgraft.failover
+                WHERE primary_id <> current_setting('pgraft.node_id')::integer
+                    OR (SELECT strpos(reason, $1) > 0 FROM pgraft.database)
+                """, LeaderDecision.NoCandidate);
+        }
+        catch (CommandException e) when (e.Code == ExitCode.Refused
+            || e.SqlState == PostgresErrorCodes.SerializationFailure)
+        {
+            // A new leader first corrects its state, and such a change can replace this order.
+            return e.Message;
+        }
+
+        // In "strict" no commit is acknowledged until a standby has joined.
+        return local.IsTrue("""
+            (SELECT mode = 'strict' AND phase = 'running' AND NOT pg_is_in_recovery()
+            FROM pgraft.failover)
+            """)
+            ? null
+            : (string?)local.Value(
+                "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)");
+    }
+
+    public ExitCode Run(SetupOptions options)
+    {
+        using var exclusive = new SetupLock(cluster.Server);
+        var journal = Journal.Require(cluster.Server, "backup-and-recovery.md");
+        var membership = journal.Membership;
+        JsonObject own = [];
+        if (journal.Progress is not { Verb: Promotion.Verb, IsDone: false })
+        {
+            journal.RequireSame(Promotion.Verb, options);
+            using var local = Session.OpenLocal(cluster.Server, Session.Patient);
+            own = PositionOf(local);
+            if (membership.Member.IsReplica)
+            {
+                var state = Promotion.RequireState(cluster.Server);
+                RequireBest(local, own);
+                output.Step(
+                    "State", $"rules, settings and stored keys as of {TextTable.Time(state)}");
+                Confirm(own, options.IsConfirmed);
+                journal = Promotion.Begin(journal, output);
+            }
+            else if (!local.IsTrue(IsAlone))
+            {
+                RequireBest(local, own);
+                output.Step("State", "settings and stored keys as far as this member knows them");
+                Confirm(own, options.IsConfirmed);
+                local.Value($"{local.Schema}.pgraft_recover_cluster($1)", membership.Cluster);
+            }
+        }
+
+        if (!journal.Progress.IsDone)
+        {
+            new Runner(new Promotion(journal, options, output)).Complete();
+        }
+
+        Wait.For(output, options.StallLimit, () =>
+        {
+            using var local = Session.OpenLocal(cluster.Server, Session.Patient);
+            return WhyNotPrimary(local);
+        });
+        output.Step("Cluster", $"{membership.Cluster} runs with this server alone");
+        output.Step(
+            "Next",
+            "the command below copies the database, and keeps the host's old data. To fetch only "
+                + "what differs, and discard the commits that only that host has, write --rewind "
+                + "instead of --replace");
+        return new Tokens(cluster, output).PrintForOldHosts(own);
+    }
+
+    // Of two servers with the same WAL, a member ranks above a read replica, because its state is
+    // newer.
+    private static (long, ulong, bool) Rank(JsonObject server) => (
+        (long?)server["timeline"] ?? 0, Wal.ParseLsn((string?)server["lsn"] ?? "") ?? 0,
+        !(bool)server["is_replica"]!);
+
+    // A standby that has restarted tells how much WAL it has only by replaying it.
+    private JsonObject PositionOf(Session server)
+    {
+        var position = server.Row(Position);
+        for (string? last = null;
+            (bool)position["may_have_more"]! && (string?)position["lsn"] != last;
+            position = server.Row(Position))
+        {
+            last = (string?)position["lsn"];
+            output.Progress("Waiting", $"node {position["node_id"]} has replayed until {last}");
+            Wait.Pause(ReplayRest);
+        }
+
+        return position;
+    }
+
+    private void RequireBest(Session local, JsonObject own)
+    {
+        if ((bool)own["has_majority"]!)
+        {
+            throw new CommandException(
+                ExitCode.Refused, "the cluster has its majority",
+                "See \"pgraft status\". \"pgraft remove\" takes a lost member out.");
+        }
+
+        var replicas = cluster.SavedReplicas();
+        var members = cluster.SavedServers().Where(server => (bool)own["is_replica"]!
+            || local.IsTrue("$1::integer IN (SELECT node_id FROM pgraft.nodes)", server.Key));
+        foreach (var (id, address) in
+            members.Concat(replicas).Where(server => server.Key != (int)own["node_id"]!))
+        {
+            var other = TryAsk(address);
+            output.Step("Asked", $"node {id} at {address}: "
+                + (other is null ? "no answer" : $"WAL until {other["lsn"]}"));
+            if (other is not null && (bool)other["has_majority"]!)
+            {
+                throw new CommandException(
+                    ExitCode.Refused, $"the server at {address} has a majority",
+                    $"See \"pgraft status\" on {address.Host}. If the cluster was recovered there, "
+                        + "have this server join it.");
+            }
+
+            if (other is not null && Rank(other).CompareTo(Rank(own)) > 0)
+            {
+                throw new CommandException(
+                    ExitCode.Refused,
+                    $"node {id} has later commits or a later state than this server",
+                    $"Run \"pgraft recover\" on {address.Host}.");
+            }
+        }
+
+        if (local.IsTrue("current_setting('pgraft.failover_priority') = '0'"))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "this server is never promoted, because its pgraft.failover_priority is 0",
+                "Set that to 1 on this host, reload the server, and run the command again.");
+        }
+    }
+
+    private JsonObject? TryAsk(Endpoint server)
+    {
+        try
+        {
+            using var session = cluster.Login!.Open(server, Session.Brief);
+            return PositionOf(session);
+        }
+        catch (CommandException e) when (e.Code is ExitCode.Unavailable or ExitCode.Unfinished)
+        {
+            return null;
+        }
+    }
+
+    private void Confirm(JsonObject own, bool isConfirmed)
+    {
+        output.Step("Loss", (bool)own["is_primary"]!
+            ? "none, unless the others have replaced this primary before they were lost"
+            : "commits that this standby has not received"
+                + (own["last_commit_at"] is { } time
+                    ? $"; the last that it has replayed is of {TextTable.Time(time)}"
+                    : "; the time of its last commit is unknown, because it has replayed none "
+                        + "since its start"));
+        output.Step(
+            "Warning",
+            "old members that come back take no writes once they reach this server. A majority of "
+                + "them that cannot reach it is a second cluster, so keep clients away from that");
+        output.Confirm("Are the other members permanently lost?", isConfirmed);
+    }
+}

@@ -1,0 +1,113 @@
+// pgraft reinit: gives a standby a new copy of the database. It stays the same member, with its
+// votes and its configuration; the cluster does not count on it until it has caught up.
+// Threading: one thread. Failure: CommandException; see Runner.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Reinit(Journal journal, SetupOptions options, Output output)
+    : Operation(journal, options, output)
+{
+    public const string Verb = "reinit";
+
+    private const string Starting = "Starting";
+
+    private JsonObject _database = [];
+
+    public override IReadOnlyList<Step> Steps =>
+    [
+        new(Progress.Preparing, () => Data.SetAside(), () => Data.PutOldBack()),
+        new(DataCopy.Copying, () => Data.Copy(Cluster, Options), () => Data.Discard()),
+        new(DataCopy.Placing, () => Data.Place()),
+        new(Starting, Start),
+    ];
+
+    private ClusterAccess Cluster => new(Server, Output);
+
+    private DataCopy Data => new(Journal, Installation, Output) { KeepsOwnFiles = true };
+
+    public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
+    {
+        using var exclusive = new SetupLock(server);
+        var journal = Journal.Require(server);
+        journal.RequireSame(Verb, options);
+        var progress = journal.Progress;
+        if (progress.IsDone || (progress.Stage == Starting && server.Major is null)
+            || (progress.Stage == Progress.Preparing && !Directory.Exists(progress.Old?.Aside)))
+        {
+            journal = Begin(journal, options, output);
+        }
+        else
+        {
+            output.Step("Reinit", "continues an earlier, unfinished one");
+        }
+
+        var reinit = new Reinit(journal, options, output);
+        new Runner(reinit).Complete();
+        var result = reinit._database;
+        result["old_data"] = reinit.Data.DisposeOfOld();
+        output.Result(
+            result,
+            $"Node {journal.Membership.Member.NodeId} follows with a new copy. "
+                + Admission.Outlook(result));
+        return ExitCode.Done;
+    }
+
+    public override void Forget() => Journal.Enter(Progress.Done);
+
+    private static Journal Begin(Journal earlier, SetupOptions options, Output output)
+    {
+        var (server, membership, _) = earlier;
+        var installation = Installation.Find(server, membership.Major);
+        bool isRunning = server.Postmaster is not null;
+        membership.Launch = isRunning ? Launch.Of(server) : membership.Launch;
+        new ServerControl(server, installation, membership.Launch).RequireRights();
+
+        // The question comes before the checks, because roles may change while it waits for an
+        // answer.
+        output.Confirm(
+            $"This stops the server, and sets the data in {server.Data} aside. Continue?",
+            options.IsConfirmed);
+        using var primary = new ClusterAccess(server, output).OpenPrimary();
+        Sparing.Require(primary, membership.Member.NodeId);
+        DataCopy.RequireRoom(server, primary);
+        var journal = earlier with
+        {
+            Progress = new()
+            {
+                Verb = Verb,
+                WasRunning = isRunning,
+                Old = DataCopy.FindOld(server, installation),
+            },
+        };
+        journal.Save();
+        return journal;
+    }
+
+    private void Start()
+    {
+        if (!Configuration.IsInstalled)
+        {
+            Control.Stop();
+            Configuration.RemoveSettings();
+            Configuration.Install(Configuration.Saved, Membership.Rules, Output);
+            Output.Step(
+                "Warning", "settings and rules are as at the setup: repeat your later changes");
+        }
+
+        // A rewind or a copy that the server had begun automatically concerned the old data, and is
+        // dropped.
+        if (Server.Postmaster is null)
+        {
+            Files.Delete($"{Server.RaftDirectory}/rejoin");
+        }
+
+        Control.Start();
+        _database = new Admission(Cluster, Options.StallLimit, Output)
+            .AwaitFollowing(Membership.Member.NodeId);
+    }
+}

@@ -1,0 +1,150 @@
+// pgraft remove --here: takes this server out of its cluster, and pgraft out of this server.
+//
+// The data stays. The last member continues as an ordinary primary. Any other server ends as a
+// stopped standby, because without pgraft nothing would keep it from being a second primary.
+// Threading: one thread. Failure: CommandException; see Runner.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Removal(Journal journal, SetupOptions options, Output output)
+    : Operation(journal, options, output)
+{
+    public const string Verb = "remove";
+
+    private const string Libraries = "shared_preload_libraries";
+
+    public override IReadOnlyList<Step> Steps =>
+        [new(Progress.Preparing, Leave), new("Cleaning", Clean), new("Starting", StartAlone)];
+
+    public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
+    {
+        using var exclusive = new SetupLock(server);
+        var journal = Journal.Read(server) ?? throw new CommandException(
+            ExitCode.Refused, $"the program has not set up the server in \"{server.Data}\"",
+            "For one that was set up by hand, see \"Remove pgraft\" in by-hand.md.");
+        journal.RequireSame(Verb, options);
+        if (journal.Progress.Verb != Verb)
+        {
+            journal = Begin(journal, options, output);
+        }
+
+        new Runner(new Removal(journal, options, output)).Complete();
+        SetupLock.Clear(server);
+        output.Result(
+            new JsonObject { ["removed"] = journal.Membership.Member.NodeId },
+            journal.Progress.IsLastMember
+                ? "This server runs without pgraft, and without the TLS that pgraft had set up."
+                : $"This server is removed and stopped. Its data is still in {server.Data}, as a "
+                    + "standby that follows no primary; delete it when you no longer need it.");
+        return ExitCode.Done;
+    }
+
+    // Every refusal happens here, before the journal is changed, so that the membership stays as it
+    // was.
+    private static Journal Begin(Journal done, SetupOptions options, Output output)
+    {
+        var (server, member) = (done.Server, done.Membership.Member);
+        var launch = server.Postmaster is null ? done.Membership.Launch : Launch.Of(server);
+        new ServerControl(server, Installation.Find(server, done.Membership.Major), launch)
+            .RequireRights();
+        using var primary = new ClusterAccess(server, output).OpenPrimary();
+        bool isListed = Admission.HasJoined(primary, done);
+        bool isLast = isListed && primary.IsTrue("(SELECT count(*) = 1 FROM pgraft.cluster)");
+        if (isLast && PgBackRest.IsIn(Files.Read(server.AutoConf)))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "this server archives with a configuration that the removal would delete",
+                "Its WAL would then fill the disk. Run \"pgraft backup end\" first.");
+        }
+
+        output.Confirm(
+            isLast
+                ? "This is the last member. Restart it without pgraft?"
+                : $"Remove node {member.NodeId}, stop it, and delete its secrets?",
+            options.IsConfirmed);
+        if (isListed && !isLast)
+        {
+            primary.Execute("SET pgraft.request_timeout = '30s'");
+            primary.Value($"{primary.Schema}.pgraft_remove_node($1::integer)", member.NodeId);
+            output.Step("Cluster", $"node {member.NodeId} is no longer a member");
+        }
+
+        var journal = new Journal(
+            server, done.Membership with { Launch = launch },
+            new() { Verb = Verb, IsLastMember = isLast });
+        journal.Save();
+        return journal;
+    }
+
+    private static bool IsWrittenByPgraft(string setting) =>
+        setting.StartsWith("pgraft.", StringComparison.Ordinal) || NewMember.NamesPrimary(setting)
+        || setting is "synchronous_standby_names" or "wal_retrieve_retry_interval";
+
+    private void Leave()
+    {
+        Control.Stop();
+        if (!Progress.IsLastMember && Server.Major is not null)
+        {
+            Files.WriteLike($"{Server.Data}/PG_VERSION", $"{Server.Data}/standby.signal", "");
+        }
+    }
+
+    private void Clean()
+    {
+        Control.Stop();
+        StopUnit.Of(Server)?.Remove(Output);
+        if (Server.Major is not null)
+        {
+            Files.Edit(Server.AutoConf, WithoutPgraft);
+        }
+
+        Configuration.Remove();
+        Files.Delete($"{Server.Data}/pgraft_refuses_pg_rewind");
+        if (Server.Major is not null && Configuration.Current(Libraries) is var libraries
+            && ClusterSettings.ListsPgraft(libraries))
+        {
+            // The new list goes into postgresql.auto.conf, which overrides whichever file has the
+            // line.
+            var others = libraries.Split(',').Where(name => !ClusterSettings.ListsPgraft(name));
+            Files.Edit(Server.AutoConf, text => ConfigText.Append(
+                ConfigText.Filter(text, name => name != Libraries),
+                Files.AsBytes(ConfigText.Line(Libraries, string.Join(',', others).Trim()))));
+        }
+    }
+
+    // Returns postgresql.auto.conf without pgraft's settings. What pgraft.conf has set for
+    // PostgreSQL itself is kept there: clients need the address and the port, and a standby does
+    // not start with lower limits. The TLS settings are dropped if they name pgraft's certificate,
+    // which is deleted.
+    private string WithoutPgraft(string altered)
+    {
+        string own = Files.AsBytes(Files.Read(Configuration.OwnFile));
+        string[] present = [.. ConfigText.NamesOf(altered)];
+        bool losesTls = ConfigText.Filter(own, name => name == "ssl_cert_file")
+            .Contains(Files.AsBytes(Server.Home), StringComparison.Ordinal);
+        string kept = ConfigText.Filter(
+            own,
+            name => name is not ("" or Libraries or "include_if_exists") && !present.Contains(name)
+                && !(losesTls && name is "ssl" or "ssl_cert_file" or "ssl_key_file"));
+        return ConfigText.Filter(ConfigText.Append(altered, kept), n => !IsWrittenByPgraft(n));
+    }
+
+    private void StartAlone()
+    {
+        if (Progress.IsLastMember)
+        {
+            Control.Start();
+            using var session = Wait.Get(
+                Output, Options.StallLimit, () => Session.OpenLocal(Server, Session.Patient));
+            ClusterRoles.Drop(session);
+        }
+    }
+}

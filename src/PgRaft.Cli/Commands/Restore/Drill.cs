@@ -1,0 +1,119 @@
+// pgraft restore --copy and pgraft backup verify. Both restore a backup as a single server that is
+// no member (RestoredCopy.cs), to read rows from it or to check it. Neither writes to the
+// repository.
+// Threading: one thread. Failure: CommandException. A copy that is not complete is removed, at once
+// or by the next run.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Drill(PgBackRest tool, Output output)
+{
+    /// <summary>pgraft restore --copy.</summary>
+    /// <param name="target">Where the copy is to be; that directory must be empty or missing. The
+    /// copy is made beside it, and is then renamed.</param>
+    /// <param name="wish">Which backup is restored, and up to which target.</param>
+    public ExitCode Copy(LocalServer target, RecoveryWish wish)
+    {
+        if (Files.Names(target.Data) is [_, ..] || target.DebianName is not null
+            || Files.Exists(target.Home)
+            || (Files.Exists(target.Data) && Files.IsMountPoint(target.Data)))
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"\"{target.Data}\" is in use, or is a mount point",
+                "Name a new directory for the copy with -D.");
+        }
+
+        string partial = $"{target.Data}.pgraft-partial";
+        var (result, installation) = Restore(partial, wish, copy =>
+        {
+            copy.Detach();
+            copy.Control.Stop();
+            Files.Delete(target.Data);
+            Files.Rename(partial, target.Data);
+        });
+        new RestoredCopy(target.Data, tool, installation, output).Control.Start();
+        string asUser = Owner.Assumed is { } owner ? $"sudo -u {owner.Name} " : "";
+        result["directory"] = target.Data;
+        output.Result(result, $"""
+            The copy runs, and has {RestoredCopy.TextOf(result)}.
+            To read it: {asUser}psql -h {target.Data} -p 5432 -d postgres
+            To end it: {asUser}{installation.PathOf("pg_ctl")} -D {target.Data} stop
+            Then delete that directory.
+            """);
+        return ExitCode.Done;
+    }
+
+    /// <summary>pgraft backup verify.</summary>
+    /// <param name="cluster">The cluster of this host's member. Its primary records the
+    /// result.</param>
+    public ExitCode Verify(ClusterAccess cluster)
+    {
+        using var exclusive =
+            SetupLock.TryLock($"{PgBackRest.DirectoryOf(cluster.Server)}/verify.lock")
+            ?? throw new CommandException(
+                ExitCode.Refused, "another backup is being verified", "Wait for its end.");
+        string directory = $"{cluster.Server.Home}/verify";
+        JsonObject result;
+        try
+        {
+            (result, _) = Restore(directory, RecoveryWish.Latest, copy =>
+            {
+                output.Step("Check", "every table and index of every database");
+                copy.Check();
+            });
+        }
+        catch (CommandException e) when (e.Code != ExitCode.Refused)
+        {
+            Record(cluster, e.Message);
+            throw;
+        }
+
+        Record(cluster, failure: null);
+        output.Result(result, $"The backups restore, with {RestoredCopy.TextOf(result)}.");
+        return ExitCode.Done;
+    }
+
+    private void Record(ClusterAccess cluster, string? failure)
+    {
+        try
+        {
+            using var primary = cluster.OpenPrimary();
+            primary.AllowWrites();
+            primary.Execute(
+                "UPDATE pgraft.backup_plan SET verified_at = now(), verify_failure = $1", failure);
+        }
+        catch (CommandException e)
+        {
+            output.Step("Warning", $"the result is not recorded: {e.Message}");
+        }
+    }
+
+    // Restores into the directory, and calls "use" while the server runs. Whatever is left in the
+    // directory afterwards is removed.
+    private (JsonObject Result, Installation Installation) Restore(
+        string directory, RecoveryWish wish, Action<RestoredCopy> use)
+    {
+        var catalog = Catalog.Read(tool);
+        var recovery = wish.In(catalog);
+        var installation = Installation.Find(new(directory, directory), catalog.Major);
+        var copy = new RestoredCopy(directory, tool, installation, output);
+        copy.Remove();
+        RestoredCopy.RequireFitHost(catalog, recovery, directory, installation);
+        try
+        {
+            copy.Fetch(recovery);
+            var result = copy.Replay(recovery, keepsWal: false);
+            use(copy);
+            return (result, installation);
+        }
+        finally
+        {
+            copy.Remove();
+        }
+    }
+}

@@ -1,0 +1,264 @@
+// A backup that is restored into a directory, and recovered there as a server that is harmless: it
+// has no port, loads no library, runs no subscription and archives nothing. Its own configuration
+// is in the directory, so it stays harmless whoever starts it.
+// Threading: one thread. Failure: CommandException. Each method can be repeated, except Fetch.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class RestoredCopy(
+    string directory, PgBackRest tool, Installation installation, Output output)
+{
+    private static readonly string[] ConfigFiles =
+        ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"];
+
+    // Prepared transactions come back only if there is as much room for them as before.
+    private static readonly (string Name, string Label)[] Limits =
+    [
+        ("max_prepared_transactions", "max_prepared_xacts setting"),
+        ("max_locks_per_transaction", "max_locks_per_xact setting"),
+        ("track_commit_timestamp", "track_commit_timestamp setting"),
+    ];
+
+    // Replaying one WAL record, or the checkpoint at the end, may take this long.
+    private static readonly TimeSpan StallLimit = TimeSpan.FromHours(1);
+
+    private readonly LocalServer _server = new(directory, directory);
+
+    public ClusterFiles ClusterFiles => new(directory);
+
+    public ServerControl Control => new(_server, installation, new([], LogFile, [], null));
+
+    private string LogFile => $"{ClusterFiles.Directory}/recovery.log";
+
+    private string Originals => $"{ClusterFiles.Directory}/original";
+
+    /// <summary>Turns the result of <see cref="Replay"/> into words that say how far the restore
+    /// has come.</summary>
+    public static string TextOf(JsonObject end) => end["last_commit_at"] is { } time
+        ? $"the commits until {TextTable.Time(time)}"
+        : end["backup"] is { } label ? $"the data of backup {label}, and no later commit"
+        : "the restored data";
+
+    public static void RequireFitHost(
+        Catalog catalog, Recovery recovery, string directory, Installation installation)
+    {
+        DataCopy.RequireRoom(directory, catalog.Choose(recovery.Label, null).Bytes);
+
+        // The WAL names a tablespace by its path, so a recovery beside a server of the same
+        // database would write into that server's files.
+        var running = Files.Names("/proc").Where(name => name.All(char.IsAsciiDigit))
+            .Where(pid => File.Exists($"/proc/{pid}/cwd/{ControlFile.Name}"))
+            .Select(pid => $"/proc/{pid}/cwd");
+        foreach (string data in ServerFinder.All().Select(server => server.Data).Concat(running))
+        {
+            if (HasTablespaces(data) && installation.SystemId(data) == catalog.SystemId)
+            {
+                throw new CommandException(
+                    ExitCode.Refused,
+                    $"the database in \"{Libc.RealPath(data)}\" has tablespaces, into which a "
+                        + "recovery on this host would write",
+                    "Restore on a host that has no server of this database.");
+            }
+        }
+    }
+
+    /// <summary>Fetches the backup into the directory, which must be empty or missing.</summary>
+    public void Fetch(Recovery recovery)
+    {
+        output.Step("Restore", recovery.Text);
+        Files.CreateDirectory(directory);
+        tool.Run("restore", $"--pg1-path={directory}", $"--set={recovery.Label}", "--type=none");
+        Files.CreateDirectory(Originals);
+        foreach (string name in ConfigFiles)
+        {
+            Files.Write($"{directory}/{name}", Files.Exists($"{directory}/{name}")
+                ? Files.ReadBytes($"{directory}/{name}") : [], Files.OwnerOnly);
+            Files.Rename($"{directory}/{name}", $"{Originals}/{name}");
+        }
+
+        Files.Delete($"{directory}/standby.signal");
+        Files.WritePrivate($"{directory}/pg_hba.conf", "local all all trust\n");
+        Files.WritePrivate($"{directory}/pg_ident.conf", "");
+        Files.WritePrivate($"{directory}/recovery.signal", "");
+    }
+
+    /// <summary>Replays the WAL, and returns where the recovery has ended. The server is left
+    /// running, on a timeline of its own.</summary>
+    /// <param name="recovery">The timeline and the target of the recovery.</param>
+    /// <param name="keepsWal">Whether the server keeps its new WAL, so that <see cref="Archive"/>
+    /// can archive it later.</param>
+    public JsonObject Replay(Recovery recovery, bool keepsWal)
+    {
+        // Without hot standby, no limit that was raised after the backup stops the recovery.
+        Configure(
+        [
+            ("hot_standby", "off"), ("archive_mode", keepsWal ? "on" : "off"),
+            ("restore_command", $"{tool.CommandOfCopy} archive-get %f %p"),
+            ("recovery_target_timeline", $"{recovery.Timeline}"),
+            ("recovery_target_action", "promote"), ("recovery_target_time", recovery.Time),
+            ("recovery_target_name", recovery.Point),
+        ]);
+        try
+        {
+            Control.Start();
+            Wait.For(output, StallLimit, WhyNotReady);
+        }
+        catch (CommandException) when (Files.Read(LogFile).Contains("before configured recovery"))
+        {
+            throw new CommandException(
+                ExitCode.Failed, "the archived WAL ends before that target",
+                recovery.Time is null
+                    ? "Check the name. For a point before the newest backup, name an older one "
+                        + "with --backup."
+                    : "No later commit was archived yet. If the primary runs, try again in a "
+                        + "minute, or after pg_switch_wal() there. Without --to you get all that "
+                        + "the archive has, which soon includes a recent mistake.");
+        }
+
+        using var session = Open();
+        var end = session.Row("""
+            SELECT pg_walfile_name(pg_current_wal_lsn()) AS segment,
+                pg_last_xact_replay_timestamp() AS last_commit_at
+            """);
+        uint timeline = Wal.TimelineOf((string)end["segment"]!)!.Value;
+        Files.Edit($"{directory}/{Wal.Directory}/{timeline:X8}.history", Wal.WithoutUnreached);
+        ulong lsn = Wal.ReadHistory(directory, timeline)[^1].Lsn;
+        if (recovery.HasGap(lsn, ControlFile.Read(installation, directory)!.SegmentBytes))
+        {
+            throw new CommandException(
+                ExitCode.Failed,
+                $"the recovery has ended at {Wal.Format(lsn)}, but the archive continues to "
+                    + recovery.LastSegment,
+                "A file of WAL is missing or damaged, and later commits would be lost. If it "
+                    + "cannot be found, restore with --accept-loss.");
+        }
+
+        LaterState.Take(session, ClusterFiles);
+        end.Remove("segment");
+        (end["backup"], end["end_lsn"]) = (recovery.Label, Wal.Format(lsn));
+        return end;
+    }
+
+    /// <summary>Checks the running server with pg_amcheck, and checks that the cluster's files can
+    /// be read.</summary>
+    public void Check()
+    {
+        _ = ClusterFiles.ReadSettings();
+        _ = Files.ReadBytes(ClusterFiles.State);
+        using var session = Open();
+        installation.Run(new Tool(
+            "pg_amcheck", "--all", "--install-missing", $"--host={directory}",
+            $"--port={session.Server.Port}", $"--username={session.Value("current_user")}"));
+    }
+
+    public void Remove()
+    {
+        if (_server.Postmaster is not null)
+        {
+            installation.Run(new Tool("pg_ctl", "stop", "--mode=immediate", "-D", directory));
+        }
+
+        Files.Delete(directory);
+    }
+
+    public Session Open() => Session.OpenLocal(_server, Session.Patient);
+
+    /// <summary>Removes the settings of the recovery from a copy that will not become a member, so
+    /// that it no longer needs the repository.</summary>
+    public void Detach()
+    {
+        Configure([]);
+        using var session = Open();
+        session.Value("pg_reload_conf()");
+    }
+
+    /// <summary>Archives the server's new timeline, which thereby becomes the highest in the
+    /// repository, and stops the server.</summary>
+    /// <param name="change">What is done in the database before that.</param>
+    public void Archive(Action<Session> change)
+    {
+        Control.Stop();
+        Configure(
+            [("archive_mode", "on"), ("archive_command", $"{tool.CommandOfCopy} archive-push %p")]);
+        Control.Start();
+        using (var session = Open())
+        {
+            session.AllowWrites();
+            change(session);
+            session.Value("pg_switch_wal()");
+        }
+
+        Wait.For(output, TimeSpan.FromMinutes(2), () =>
+            Files.Names($"{directory}/{Wal.Directory}/archive_status")
+                .Where(name => Path.GetExtension(name) == ".ready").Min() is { } waiting
+                ? $"{Path.GetFileNameWithoutExtension(waiting)} is not archived yet; see {LogFile}"
+                : null);
+        Control.Stop();
+    }
+
+    /// <summary>Gives the stopped server the configuration files of the backup again.</summary>
+    public void PutConfigurationBack()
+    {
+        foreach (string name in Files.Names(Originals))
+        {
+            Files.Rename($"{Originals}/{name}", $"{directory}/{name}");
+        }
+
+        // Fetch has created empty files for those that the backup lacks, as it does on Debian,
+        // which keeps them outside the data directory.
+        foreach (string name in ConfigFiles.Where(n => Files.Find($"{directory}/{n}")?.Size == 0))
+        {
+            Files.Delete($"{directory}/{name}");
+        }
+    }
+
+    // A directory that cannot be read counts as having none: its server may just have ended, or may
+    // belong to another user.
+    private static bool HasTablespaces(string data)
+    {
+        try
+        {
+            return Files.Names($"{data}/pg_tblspc") is [_, ..];
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    private void Configure((string Name, string? Value)[] settings)
+    {
+        var control = ControlFile.Read(installation, directory)
+            ?? throw new CommandException(ExitCode.Failed, "the backup's control file is damaged");
+        (string Name, string? Value)[] all =
+        [
+            ("listen_addresses", ""), ("unix_socket_directories", "."),
+            ("unix_socket_permissions", "0700"), ("port", "5432"),
+            ("max_logical_replication_workers", "0"),
+            ("max_replication_slots", "100"), ("wal_log_hints", "on"), ("lc_messages", "C"),
+            ("wal_level", control.Field("wal_level setting")),
+            .. Limits.Select(limit => (limit.Name, control.Field(limit.Label))), .. settings,
+        ];
+        Files.WritePrivate(
+            $"{directory}/postgresql.conf",
+            $"# Written by pgraft restore. The files of the backup are in {Originals}.\n"
+                + string.Concat(all.Where(s => s.Value is not null)
+                    .Select(s => ConfigText.Line(s.Name, s.Value!))));
+    }
+
+    // The log names each file that the recovery has fetched.
+    private string? WhyNotReady()
+    {
+        _ = _server.Postmaster ?? throw new CommandException(
+            ExitCode.Failed, "the recovery has failed",
+            detail: string.Join('\n', Files.Read(LogFile).Split('\n').TakeLast(10)));
+        return Files.Read($"{directory}/postmaster.pid").Contains("\nready") ? null
+            : "recovering " + Files.Read(LogFile).Split("restored log file ")[^1].Split(' ')[0];
+    }
+}

@@ -1,0 +1,198 @@
+// pgraft status: the database as a member that hears the leader sees it. If no member does, the
+// state is "unknown", and the table says whose view it shows.
+// Threading: one thread. Failure: none; the exit code tells the state.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Jobs;
+using PgRaft.Cli.Member;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Status(ClusterAccess cluster, Output output)
+{
+    private static readonly TimeSpan WatchInterval = TimeSpan.FromSeconds(1);
+
+    public ExitCode Run(bool isWatching)
+    {
+        while (isWatching)
+        {
+            var next = Read();
+            output.ClearScreen();
+            output.Result(next, $"{DateTime.UtcNow:HH:mm:ss} UTC\n{TextOf(next)}\n");
+            Wait.Pause(WatchInterval);
+        }
+
+        var status = Read();
+        output.Result(status, TextOf(status));
+        return CodeOf(status);
+    }
+
+    public static ExitCode CodeOf(JsonObject database) =>
+        (bool?)database["takes_writes"] != true ? ExitCode.Unavailable
+        : (string?)database["state"] != "healthy"
+            || database["problems"] is JsonArray { Count: > 0 }
+            ? ExitCode.Degraded
+        : ExitCode.Done;
+
+    private JsonObject Read()
+    {
+        var answers = cluster.Ask();
+        var problems = answers.Select(a => a.Problem).OfType<string>().ToList();
+        var status = answers[0].Database ?? new JsonObject
+        {
+            ["state"] = "unknown",
+            ["takes_writes"] = null,
+            ["reason"] = "no member answers",
+        };
+        RestoreReason.Apply(status, cluster.Server);
+        (status["members"], status["poolers"]) = (new JsonArray(), new JsonArray());
+        using var session = answers[0].Session;
+        bool isRemoved = false;
+        try
+        {
+            if (session is not null)
+            {
+                isRemoved = !answers[0].IsInformed
+                    && session.IsTrue("(SELECT worker = 'REMOVED' FROM pgraft.health)");
+
+                // Without a leader, the views would wait for an election, so the timeout is short.
+                session.Execute(
+                    $"SET pgraft.request_timeout = {(answers[0].IsInformed ? 1000 : 100)}");
+                status["rules"] = session.Row("""
+                    SELECT mode, standbys_in_force,
+                        extract(epoch FROM failover_after)::float8 AS failover_after_seconds
+                    FROM pgraft.failover
+                    """);
+                status["members"] = WithHosts(cluster.Members(session), session);
+                status["poolers"] = session.HasPoolers
+                    ? session.Rows("SELECT * FROM pgraft.poolers ORDER BY address, name")
+                    : [];
+                status["backups"] = BackupReport.Read(session);
+            }
+        }
+        catch (CommandException e)
+        {
+            problems.Add($"node {status["seen_by"]}: {e.Message}");
+        }
+
+        status["activity"] = cluster.Activity?.Text;
+        AddOwnState(status, answers[0].IsInformed, isRemoved);
+        status["problems"] = new JsonArray([.. problems.Select(p => JsonValue.Create(p))]);
+        return status;
+    }
+
+    // Adds what only this host's files tell.
+    private void AddOwnState(JsonObject status, bool isInformed, bool isRemoved)
+    {
+        (status["unfinished"], status["is_outside"]) = (null, false);
+        try
+        {
+            var journal = Journal.Read(cluster.Server);
+            status["unfinished"] = FindUnfinished(journal?.Progress, isRemoved);
+            status["is_outside"] = isInformed && IsOutside(status["members"]!.AsArray(), journal);
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            status["unfinished"] =
+                $"Whether a command is unfinished on this host is unknown: {e.Message}";
+        }
+    }
+
+    private string? FindUnfinished(Progress? own, bool isRemoved)
+    {
+        var begun = UpgradeOperation.FindUnfinished(cluster.Server, own)
+            ?? (own is { IsDone: false } ? ($"pgraft {own.Verb}", true) : null);
+        return begun is var (command, canUndo)
+            ? $"\"{command}\" has not finished on this host. Unless it is still running, run it "
+                + (canUndo ? "again, or take it back with \"pgraft undo\"." : "again.")
+            : isRemoved && HostTrial.FindBeginning(cluster.Server) is { } time
+            ? $"A major upgrade has begun at {TextTable.Time(time)}. When the primary has finished "
+                + $"it, run the command that it prints: \"{UpgradeProgress.FollowCommand}\"."
+            : null;
+    }
+
+    // After a recovery the others may answer for a cluster that this server is no longer part of,
+    // and another host may have its node id there.
+    private static bool IsOutside(JsonArray members, Journal? journal) =>
+        members.Count > 0 && journal is { Progress.IsDone: true, Membership.Member: var own }
+        && !members.Any(m => (int)m!["node_id"]! == own.NodeId
+            && ((string?)m["host"] ?? own.Address) == own.Address);
+
+    // A witness has no server and so no address, and that of a silent server may not be known.
+    private static JsonArray WithHosts(JsonArray members, Session session)
+    {
+        var nodes = session.Rows("SELECT node_id, address FROM pgraft.nodes");
+        foreach (var member in members)
+        {
+            member!["host"] = (string?)nodes.FirstOrDefault(
+                n => (int)n!["node_id"]! == (int)member["node_id"]!)?["address"];
+        }
+
+        return members;
+    }
+
+    private static string TextOf(JsonObject status)
+    {
+        List<string> lines =
+            [$"{status["cluster"] ?? "pgraft"}: {status["state"]}: {status["reason"]}"];
+        if (status["survives"] is { } survives && status["rules"] is { } rules)
+        {
+            lines.Add($"Mode {rules["mode"]}; standbys that a commit waits for: "
+                + $"{rules["standbys_in_force"]}. "
+                + ((string?)survives == "no loss"
+                    ? "Writes stop if any server is lost now."
+                    : $"Survives now: {survives}."));
+        }
+
+        if (status["members"] is JsonArray { Count: > 0 } members)
+        {
+            lines.Add((string?)status["state"] == "unknown"
+                ? $"\nAs far as node {status["seen_by"]} knows:"
+                : "");
+            lines.Add(TextTable.Of(
+                members, ("NODE", m => m["node_id"]), ("ZONE", m => m["zone"]),
+                ("ADDRESS", m => m["address"] ?? m["host"]), ("ROLE", m => m["role"]),
+                ("COMMITS", m => m["sync"]), ("LAG", LagOf), ("NOTE", m => m["note"])));
+        }
+
+        if (status["poolers"] is JsonArray { Count: > 0 } poolers)
+        {
+            lines.AddRange(["", TextTable.Of(
+                poolers, ("POOLER", p => p["name"]), ("ADDRESS", p => p["address"]),
+                ("POOLING", p => p["pool_mode"]), ("STATE", p => p["state"]))]);
+        }
+
+        if ((bool?)status["quorum"] == false)
+        {
+            lines.Add("\nNo majority answers. If it will not return, run \"pgraft recover\".");
+        }
+
+        if ((bool?)status["is_outside"] == true)
+        {
+            lines.Add("\nThis host's server is not among them: it was removed, or left behind by a "
+                + "recovery. \"pgraft join\" with --replace brings it back.");
+        }
+
+        if (status["backups"] is { } backups)
+        {
+            lines.AddRange(["", BackupReport.TextOf(backups)]);
+        }
+
+        if (status["problems"] is JsonArray { Count: > 0 } problems)
+        {
+            lines.AddRange(["", .. problems.Select(problem => $"No answer from {problem}")]);
+        }
+
+        if ((string?)status["unfinished"] is { } unfinished)
+        {
+            lines.AddRange(["", unfinished]);
+        }
+
+        return string.Join('\n', lines);
+    }
+
+    private static string LagOf(JsonNode member) =>
+        (long?)member["lag_bytes"] is { } bytes ? TextTable.Size(bytes)
+        : (string?)member["role"] is "standby" or "replica" ? "unknown"
+        : "";
+}

@@ -1,0 +1,205 @@
+// pgraft check and history.
+// Threading: one caller; silent servers are asked at the same time. Failure: CommandException; a
+// server that cannot be checked is a finding.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Jobs;
+using PgRaft.Cli.Member;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Views(ClusterAccess cluster, Output output)
+{
+    private const string Findings = """
+        SELECT $1::integer AS node_id, severity, name, finding, advice
+        FROM pgraft.settings_check WHERE severity IS NOT NULL
+        """;
+
+    private const string HasInspectionFailed =
+        "current_setting('pgraft.manage_replication')::boolean AND NOT pgraft.inspect_host()";
+
+    // A reload only logs these errors, but the next start fails on them. Settings that need a
+    // restart are left out, because a valid value that is pending also reads "could not be
+    // applied". Only a superuser may read the files.
+    private const string FileErrors = """
+        SELECT $1::integer AS node_id, 'critical' AS severity, name,
+            format('line %s of %s: %s', line, file, error) AS finding,
+            'Correct it before the next start, and reload. The log has the cause.' AS advice
+        FROM (
+            SELECT coalesce(f.name, 'configuration'), f.sourcefile, f.sourceline, f.error
+            FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
+            WHERE s.context IS DISTINCT FROM 'postmaster'
+            UNION ALL
+            SELECT 'pg_hba.conf', coalesce(to_json(r) ->> 'file_name', current_setting('hba_file')),
+                line_number, error
+            FROM pg_hba_file_rules r) e (name, file, line, error)
+        WHERE error IS NOT NULL
+        """;
+
+    // pgraft.conf has its own list, so a library that is added to postgresql.conf is not loaded.
+    private const string IgnoredLibraries = """
+        SELECT DISTINCT $1::integer, 'warning', 'shared_preload_libraries',
+            format('line %s of %s has a library that is not loaded, because %s overrides it',
+                f.sourceline, f.sourcefile, o.sourcefile),
+            'Add the library in pgraft.conf too, or with "pgraft config set", and restart.'
+        FROM pg_file_settings f JOIN pg_file_settings o ON lower(o.name) = lower(f.name)
+        WHERE lower(f.name) = 'shared_preload_libraries' AND o.sourcefile LIKE '%/pgraft.conf'
+            AND f.seqno < o.seqno AND NOT string_to_array(translate(f.setting, ' "', ''), ',')
+                <@ string_to_array(translate(
+                    o.setting || ',' || current_setting('shared_preload_libraries'), ' "', ''), ',')
+        """;
+
+    /// <param name="ofFiles">A finding from this host's files. It is shown even if no server
+    /// answers.</param>
+    public ExitCode Check(JsonObject? ofFiles)
+    {
+        using var session = OpenOrTell(ofFiles);
+        var result = session.Row("SELECT state, takes_writes, reason FROM pgraft.database");
+        RestoreReason.Apply(result, cluster.Server);
+        var (servers, logins) = (ServersOf(session).ToArray(), new LoginComparison());
+        JsonNode[] findings =
+        [
+            .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
+            .. StopUnit.Of(cluster.Server)?.Finding() is { } ofUnit ? (JsonNode[])[ofUnit] : [],
+            .. FindingsOfAll(servers, session, logins),
+            .. logins.Findings(
+                (int?)servers.FirstOrDefault(m => (string?)m!["role"] == "primary")?["node_id"]),
+        ];
+        result["findings"] = new JsonArray(findings);
+        var lines = findings
+            .GroupBy(f => $"{f["severity"]}: {f["name"]}: {f["finding"]}\n  {f["advice"]}")
+            .Select(same => $"node {string.Join(", ", same.Select(f => f["node_id"]))}: {same.Key}")
+            .DefaultIfEmpty((string?)result["state"] == "degraded"
+                ? "No findings about settings or hosts. The line above has the cause; for a "
+                    + "standby that lags, see status.md."
+                : "No findings.");
+        output.Result(
+            result, string.Join('\n', [$"{result["state"]}: {result["reason"]}", .. lines]));
+        var code = Status.CodeOf(result);
+        return code == ExitCode.Done && findings.Any(f => (string?)f["severity"] != "notice")
+            ? ExitCode.Degraded
+            : code;
+    }
+
+    public ExitCode History()
+    {
+        using var session = cluster.Open();
+        var changes = session.Rows("""
+            SELECT number, at, kind, epoch, from_node, to_node, cause, ordered_by, from_lsn, to_lsn,
+                extract(epoch FROM pause)::float8 AS pause_seconds
+            FROM pgraft.failover_history ORDER BY number
+            """);
+        if (!session.IsTrue("(SELECT quorum FROM pgraft.health)"))
+        {
+            output.Step("Warning", "this member hears no leader, so recent changes may be missing");
+        }
+
+        output.Result(changes, HistoryText(changes, Output.Width));
+        return ExitCode.Done;
+    }
+
+    /// <summary>Prints one line for each change. If the terminal is too narrow for that, the cause
+    /// follows on lines of its own.</summary>
+    public static string HistoryText(JsonArray changes, int width)
+    {
+        (string, Func<JsonNode, object?>)[] columns =
+        [
+            ("TIME", c => TextTable.Time(c["at"])), ("KIND", c => c["kind"]),
+            ("FROM", c => c["from_node"]), ("TO", c => c["to_node"]),
+            ("NO WRITES", c => (double?)c["pause_seconds"] is { } seconds ? $"{seconds:0.00} s"
+                : c["from_node"] is null ? "" : "unknown"),
+        ];
+        string wide = TextTable.Of(
+            changes, [.. columns, ("BY", c => c["ordered_by"]), ("CAUSE", c => c["cause"])]);
+        if (wide.Split('\n').All(line => line.Length <= width))
+        {
+            return wide;
+        }
+
+        string[] lines = TextTable.Of(changes, columns).Split('\n');
+        var rows = changes.Select((c, i) => lines[i + 1] + TextTable.Indented(
+            $"{c!["cause"]}{(c["ordered_by"] is { } by ? $" (ordered by {by})" : "")}", width));
+        return string.Join('\n', rows.Prepend(lines[0]));
+    }
+
+    private static bool IsSilent(JsonNode member) => (string?)member["role"] == "unknown";
+
+    private Session OpenOrTell(JsonObject? finding)
+    {
+        try
+        {
+            return cluster.Open();
+        }
+        catch (CommandException e) when ((string?)finding?["severity"] == "critical")
+        {
+            throw e.With(e.Code, $"{finding["name"]}: {finding["finding"]}. {finding["advice"]}");
+        }
+    }
+
+    private IEnumerable<JsonNode?> ServersOf(Session session) =>
+        cluster.Members(session).Where(m => (string?)m!["role"] != "witness");
+
+    // A lost host never refuses a connection, so the silent servers are waited for at the same
+    // time. The others take turns, because each check takes a WAL sender on every other server.
+    private IEnumerable<JsonNode> FindingsOfAll(
+        JsonNode?[] servers, Session asked, LoginComparison logins)
+    {
+        int askedId = (int)asked.Value("current_setting('pgraft.node_id')::integer")!;
+        bool IsAsked(JsonNode? member) => (int)member!["node_id"]! == askedId;
+
+        var silent = servers.Select(member => IsSilent(member!) && !IsAsked(member)
+            ? Task.Factory.StartNew(
+                () => FindingsOf(member!, open: null, logins), TaskCreationOptions.LongRunning)
+            : null).ToArray();
+        var others = servers.Select((member, i) => silent[i] is null
+            ? FindingsOf(member!, IsAsked(member) ? asked : null, logins)
+            : null).ToArray();
+        return others.SelectMany((found, i) => found ?? silent[i]!.GetAwaiter().GetResult());
+    }
+
+    private Session Open(JsonNode member)
+    {
+        var session = Endpoint.OfMember((string?)member["address"]) is { } address
+            && cluster.Login is { } login
+            ? login.Open(address, IsSilent(member) ? Session.Brief : Session.Patient)
+            : throw new CommandException(ExitCode.Unavailable, "its address or login is not known");
+        session.Seconds = Session.Patient;
+        return session;
+    }
+
+    private IEnumerable<JsonNode> FindingsOf(JsonNode member, Session? open, LoginComparison logins)
+    {
+        int id = (int)member["node_id"]!;
+        try
+        {
+            using var other = open is null ? Open(member) : null;
+            var session = (other ?? open)!;
+            string query = session.IsTrue("current_setting('is_superuser')::boolean")
+                ? $"{Findings} UNION ALL {FileErrors} UNION ALL {IgnoredLibraries}"
+                : Findings;
+            logins.Read(id, session);
+            bool hasFailed = session.MayCall("pgraft.inspect_host")
+                && session.IsTrue(HasInspectionFailed);
+            var rows = session.Rows(query, id).Select(row => row!.DeepClone())
+                .Concat(RotationPlan.FindingsOf(id, session))
+                .Concat(BackupReport.FindingsOf(id, session));
+            return !hasFailed ? rows : rows.Append(FindingRow.Of(
+                id, "unknown", "successor",
+                "its host was not inspected just now, so locales and libraries may have changed",
+                "The server's log has the reason. Run \"pgraft check\" again."));
+        }
+        catch (CommandException e)
+        {
+            var activity = cluster.Activity?.NodeId == id ? cluster.Activity : null;
+            return
+            [
+                FindingRow.Of(
+                    id, "unknown", "server", $"it was not checked: {activity?.Text ?? e.Message}",
+                    activity is null
+                        ? "Start its server, or run \"pgraft check\" on its host. If that is lost "
+                            + $"permanently, run \"pgraft remove {id}\", and have another join."
+                        : "Let the server run until that is done. A restart begins a copy again."),
+            ];
+        }
+    }
+}

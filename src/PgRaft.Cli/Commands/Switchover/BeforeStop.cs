@@ -1,0 +1,137 @@
+// pgraft before-stop: makes the stop of a primary a planned change. Transactions that are running
+// get a short time, poolers pause, and another server takes over. StopUnit.cs has systemd run it.
+//
+// Why it is hard: the stop has been ordered and must happen, whatever the cluster's state. So an
+// obstacle only ends this command early, with its reason, and one limit covers all waits. Safety
+// does not depend on this command: a primary that stops without it is replaced by an ordinary
+// failover.
+// Threading: the work has a thread of its own, which is abandoned at the limit. Failure: none.
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Member;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class BeforeStop(ClusterAccess cluster, Output output)
+{
+    public static readonly Option<bool> Install = new("--install")
+    {
+        Description = "Only add the unit of systemd that runs this command before each stop.",
+    };
+
+    private const string Situation = """
+        SELECT f.primary_id, d.takes_writes, d.reason, f.successor_id IS NOT NULL AS is_changing,
+            f.maintenance_until > now() AS is_paused, m.*
+        FROM pgraft.failover f, pgraft.database d, (
+            SELECT count(*) AS members,
+                count(*) FILTER (WHERE role <> 'unknown' AND node_id <> $1::integer) AS others_up
+            FROM pgraft.cluster JOIN pgraft.nodes USING (node_id)) m
+        """;
+
+    // The time for everything except the wait for transactions and poolers.
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(40);
+    private static readonly TimeSpan StandbyLimit = TimeSpan.FromSeconds(10);
+
+    // It is null while a switchover has been ordered and not yet answered.
+    private bool? _hasSwitched = false;
+
+    /// <param name="wait">How long running transactions and poolers are waited for.</param>
+    public ExitCode Run(TimeSpan wait)
+    {
+        // The thread may outlive this call, and ends with the process.
+        var work = Task.Factory.StartNew(() => Try(wait), TaskCreationOptions.LongRunning);
+        string reason = work.Wait(wait + Limit)
+            ? work.Result
+            : $"there was no answer within {(wait + Limit).TotalSeconds:0} s";
+        output.Result(
+            new JsonObject { ["switched_over"] = _hasSwitched, ["reason"] = reason },
+            _hasSwitched switch
+            {
+                true => $"The server can stop: {reason}.",
+                false => $"The server stops without a switchover: {reason}.",
+                null => $"The outcome of the switchover is unknown: {reason}.",
+            });
+        return ExitCode.Done;
+    }
+
+    /// <summary>Returns the reason as a clause, or null if a switchover would help.</summary>
+    /// <param name="situation">The row of <see cref="Situation"/>.</param>
+    public static string? WhyNoSwitchover(JsonNode situation) =>
+        (bool?)situation["is_paused"] == true ? "the cluster is in maintenance"
+        : (bool?)situation["is_changing"] == true ? "a change of the primary is in progress"
+        : (int)situation["members"]! == 1 ? "it is the only member"
+        : (int)situation["others_up"]! <= (int)situation["members"]! / 2
+            ? "the other members that are up are no majority, so writes stop with this server"
+        : null;
+
+    private string Try(TimeSpan wait)
+    {
+        try
+        {
+            return cluster.Server.Postmaster is null ? "it is not running" : HandOver(wait);
+        }
+        catch (Exception e)
+        {
+            var failure = CommandException.From(e);
+            _hasSwitched ??= failure.Code == ExitCode.Refused ? false : null;
+            return failure.Detail is { } detail
+                ? $"{failure.Message} ({detail.Replace('\n', ';').TrimEnd('.')})"
+                : failure.Message;
+        }
+    }
+
+    private string HandOver(TimeSpan wait)
+    {
+        using var session = cluster.OpenForOrder();
+        session.Execute("SET pgraft.request_timeout = '3s'");
+        int asked = (int)session.Value("current_setting('pgraft.node_id')::integer")!;
+        int id = Journal.Read(cluster.Server)?.Membership.Member.NodeId ?? asked;
+        if (WhyNotPrimary(session.Row(Situation, id), id) is { } before)
+        {
+            return before;
+        }
+
+        // Running transactions get time to finish even if no switchover follows.
+        using var change = PlannedChange.Begin(cluster, wait, output);
+        var situation = session.Row(Situation, id);
+        if ((WhyNotPrimary(situation, id) ?? WhyNoSwitchover(situation)) is { } obstacle)
+        {
+            return obstacle;
+        }
+
+        output.Step("Primary", $"node {id} is about to stop, and switches over");
+        session.Execute("SET pgraft.request_timeout = '15s'");
+        _hasSwitched = null;
+        var primary = session.Value(
+            $"CASE WHEN {session.Schema}.pgraft_switchover() "
+                + "THEN (SELECT primary_id FROM pgraft.failover) END");
+        _hasSwitched = true;
+        return $"node {primary} is the primary now{AwaitStandby()}";
+    }
+
+    private static string? WhyNotPrimary(JsonNode situation, int id) =>
+        (bool?)situation["takes_writes"] != true
+            ? $"the database takes no writes: {situation["reason"]}"
+        : (int?)situation["primary_id"] != id ? "it is not the primary"
+        : null;
+
+    // Waits until the former primary runs as a standby. To become one it replaces its postmaster,
+    // and a stop that comes in that moment may find no server to stop.
+    private string AwaitStandby()
+    {
+        try
+        {
+            Wait.For(output, StandbyLimit, () =>
+            {
+                using var session = Session.OpenLocal(cluster.Server, Session.Brief);
+                return session.IsTrue("pg_is_in_recovery()") ? null : "it is still a primary";
+            });
+            return "";
+        }
+        catch (CommandException e)
+        {
+            return $", but this server has not answered as a standby: {e.Message}";
+        }
+    }
+}

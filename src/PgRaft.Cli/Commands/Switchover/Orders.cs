@@ -1,0 +1,114 @@
+// pgraft switchover, failover, pause, resume and remove. Each is one SQL function, which decides
+// whether it is safe, and returns when it has happened. No order is ever sent twice.
+// Threading: one thread. Failure: CommandException with the server's message.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Orders(ClusterAccess cluster, Output output)
+{
+    public ExitCode Switchover(string? target, TimeSpan? wait = null)
+    {
+        using var session = cluster.OpenForOrder();
+        int? id = target is null ? null : NodeIdOf(session, target);
+        using var change = session.IsTrue(
+            "$1::integer = (SELECT primary_id FROM pgraft.failover)", id)
+            ? null
+            : PlannedChange.Begin(cluster, wait ?? PlannedChange.UsualLimit, output);
+        return ChangePrimary(session, "pgraft_switchover($1::integer)", id);
+    }
+
+    public ExitCode Failover(bool acceptsLoss, bool isConfirmed)
+    {
+        output.Confirm("Acknowledged commits may be lost. Continue?", isConfirmed || !acceptsLoss);
+        using var first = cluster.OpenForOrder();
+        using var standby = first.IsTrue("pg_is_in_recovery()") ? null : TryOpenStandby(first);
+        return ChangePrimary(standby ?? first, "pgraft_failover($1::boolean)", acceptsLoss);
+    }
+
+    public ExitCode Pause(TimeSpan time)
+    {
+        var until = SetMaintenance(Duration.ToSql(time));
+        return Done(
+            "paused_until", until, $"Automatic failover is paused until {TextTable.Time(until)}.");
+    }
+
+    public ExitCode Resume() =>
+        Done("paused_until", SetMaintenance(null), "Automatic failover is on.");
+
+    public ExitCode Remove(string node, bool isConfirmed)
+    {
+        if (node.StartsWith("pooler_", StringComparison.Ordinal))
+        {
+            return RemovePooler(node, isConfirmed);
+        }
+
+        using var session = cluster.OpenForOrder();
+        int id = NodeIdOf(session, node);
+        output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
+        session.Value($"{session.Schema}.pgraft_remove_node($1::integer)", id);
+        return Done(
+            "removed", id,
+            $"Node {id} is removed. Take it out of connection strings. If its host still exists, "
+                + "run \"pgraft remove --here\" there, which stops it and deletes its secrets.");
+    }
+
+    private ExitCode RemovePooler(string name, bool isConfirmed)
+    {
+        output.Confirm($"Remove {name} from the cluster?", isConfirmed);
+        using var primary = cluster.OpenPrimary();
+        primary.AllowWrites();
+        primary.Value("pgraft.remove_pooler($1)", name);
+        return Done(
+            "removed", name,
+            $"{name} is removed, and stops following the primary. Run \"pgraft remove --here\" on "
+                + "its host, which stops it.");
+    }
+
+    // A failover ends all sessions of the primary, and so the answer to an order given there.
+    private Session? TryOpenStandby(Session primary)
+    {
+        try
+        {
+            int id = (int)primary.Value("current_setting('pgraft.node_id')::integer")!;
+            Endpoint[] others =
+                [.. cluster.SavedServers().Where(s => s.Key != id).Select(s => s.Value)];
+            return cluster.Login is null || others is []
+                ? null
+                : new ClusterAccess(cluster.Server, output) { Contacts = others }.OpenForOrder();
+        }
+        catch (CommandException e) when (e.Code == ExitCode.Unavailable)
+        {
+            return null;
+        }
+    }
+
+    // Accepts "node 2", because messages write it so. "node2" is left alone: it may be a host's
+    // name.
+    private static int NodeIdOf(Session session, string name) => (int)session.Value(
+        $"{session.Schema}.pgraft_node($1)",
+        name.Replace("node ", "", StringComparison.OrdinalIgnoreCase).Trim())!;
+
+    // The order and the query are one statement, because the old primary ends the session after its
+    // answer.
+    private ExitCode ChangePrimary(Session session, string call, object? argument)
+    {
+        var primary = session.Value(
+            $"CASE WHEN {session.Schema}.{call} THEN (SELECT primary_id FROM pgraft.failover) END",
+            argument);
+        return Done("primary_id", primary, $"Node {primary} is the primary.");
+    }
+
+    private JsonNode? SetMaintenance(string? interval)
+    {
+        using var session = cluster.OpenForOrder();
+        return session.Value($"{session.Schema}.pgraft_maintenance($1::interval)", interval);
+    }
+
+    private ExitCode Done(string name, JsonNode? value, string text)
+    {
+        output.Result(new JsonObject { [name] = value }, text);
+        return ExitCode.Done;
+    }
+}

@@ -1,0 +1,40 @@
+// pgraft undo: takes back the operation that has not finished, while its steps allow that.
+// Threading: one thread. Failure: CommandException; the same command continues.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+
+namespace PgRaft.Cli.Commands;
+
+internal static class Undo
+{
+    public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
+    {
+        using var exclusive = new SetupLock(server);
+        var journal = UpgradeOperation.ReadUnfinished(server) ?? Journal.Read(server);
+        if (journal is not null)
+        {
+            var runner = new Runner(Operation.Of(journal, options, output));
+            if (!runner.CanUndo)
+            {
+                throw IsTooLate(journal);
+            }
+
+            runner.Undo();
+        }
+
+        string? verb = journal?.Progress.Verb;
+        output.Result(
+            new JsonObject { ["undone"] = verb },
+            verb is null ? "There is nothing to undo." : $"The {verb} is taken back.");
+        return ExitCode.Done;
+    }
+
+    public static CommandException IsTooLate(Journal journal) => new(
+        ExitCode.Refused,
+        $"this server is node {journal.Membership.Member.NodeId} of {journal.Membership.Cluster}",
+        journal.Progress.IsDone
+            ? "\"pgraft remove\" takes a member out of its cluster."
+            : $"Run \"pgraft {journal.Progress.Verb}\" again to finish.");
+}

@@ -1,0 +1,220 @@
+// pgraft upgrade HOST: this host joins the cluster's new generation, in whichever version that has.
+//
+// The old server is retired with its data, which is the way back. The rest is an ordinary join,
+// with the address, ports, zone and certificate that the member had.
+// Threading: one thread. Failure: CommandException; see Runner.
+using System.Globalization;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class Follower(Journal journal, SetupOptions options, Output output)
+    : UpgradeOperation(journal, options, output)
+{
+    public override IReadOnlyList<Step> Steps =>
+    [
+        new(Progress.Preparing, Prepare), new("Retiring", Retire), new("Linking", KeepPlaceOfWal),
+    ];
+
+    public static ExitCode Run(
+        SetupOptions options, LocalServer server, Output output, Endpoint contact, JoinToken token)
+    {
+        var cluster = FetchUnlessJoining(server, contact, token);
+        Journal? journal;
+        using (new SetupLock(server))
+        {
+            journal = cluster is null ? Read(server) : Choose(options, server, output, cluster);
+            if (journal is not null)
+            {
+                new Runner(Continue(journal, options, output)).Complete();
+            }
+        }
+
+        var plan = journal?.Progress.Upgrade;
+        var member = (journal ?? Journal.Read(server)!).Membership.Member;
+        bool isBack = plan?.Task == UpgradeTask.FollowBack;
+        var target = plan is null ? server : TargetOf(plan);
+        Join.Run(
+            options with
+            {
+                Address = member.Address,
+                Zone = member.Zone,
+                Port = member.Port,
+                RaftPort = member.RaftPort,
+                CertificateFile = member.CertificateFile,
+                KeyFile = member.KeyFile,
+                IsReplica = member.IsReplica,
+                DelayMs = member.DelayMs,
+                Replace = true,
+
+                // The user has already confirmed the upgrade's plan. But that plan does not cover
+                // replacing a member that has joined there since, so the join then asks again.
+                IsConfirmed = options.IsConfirmed
+                    || (plan is not null && Journal.Read(target) is null),
+            },
+            target, output, contact, () => token);
+        if (isBack)
+        {
+            new WayBack(journal!, options, output).Forget();
+        }
+        else if (plan is null)
+        {
+            Files.Delete(Sides.DirectoryOf(server));
+        }
+
+        return ExitCode.Done;
+    }
+
+    /// <summary>A witness has nothing to keep, so it is removed from its host and joins again.
+    /// </summary>
+    public static ExitCode RunWitness(
+        SetupOptions options, LocalServer witness, Output output, Endpoint contact, JoinToken token)
+    {
+        var cluster = Enrollment.Fetch(contact, token);
+        var own = new WitnessSettings(witness).ReadOwn();
+        RequireSameName(cluster, own["pgraft.cluster_id"]);
+        string? Users(string name) => own.GetValueOrDefault(name) is { } file
+            && Path.GetDirectoryName(file) != witness.Home ? file : null;
+
+        options = options with
+        {
+            Address = own["pgraft.address"],
+            RaftPort = int.Parse(own["pgraft.port"], CultureInfo.InvariantCulture),
+            Zone = own.GetValueOrDefault("pgraft.zone") is [_, ..] zone ? zone : null,
+            CertificateFile = Users("pgraft.tls_cert_file"),
+            KeyFile = Users("pgraft.tls_key_file"),
+        };
+        if (Files.Read($"{witness.Home}/{Secrets.Secret}") != cluster.Secret)
+        {
+            WitnessRemoval.Run(options, witness, output.WithoutResults());
+        }
+
+        return new WitnessJoin(options, witness, output).Run(contact, token);
+    }
+
+    // A join that has begun needs no token. That may have expired, or the primary may take none
+    // because it has no majority without this server.
+    private static Enrollment? FetchUnlessJoining(
+        LocalServer server, Endpoint contact, JoinToken token)
+    {
+        bool isJoining = Read(server)?.Progress is { IsDone: true, Upgrade: { } plan }
+            && Journal.Read(TargetOf(plan))?.Progress is { Verb: Join.Verb } join
+            && join.Contact == contact;
+        try
+        {
+            return Enrollment.Fetch(contact, token);
+        }
+        catch (CommandException) when (isJoining)
+        {
+            return null;
+        }
+    }
+
+    private static LocalServer TargetOf(UpgradeProgress plan) =>
+        (plan.Task == UpgradeTask.FollowBack ? plan.Old : plan.New).Server;
+
+    // Returns the journal of the task that this host has to do. Returns null if this host has the
+    // cluster's version already, and keeps no journal of an upgrade.
+    private static Journal? Choose(
+        SetupOptions options, LocalServer server, Output output, Enrollment cluster)
+    {
+        var journal = Read(server);
+        var membership = (journal ?? Journal.Read(server))?.Membership ?? MemberOf(server);
+        RequireSameName(cluster, membership.Cluster);
+        if (journal?.Progress.Upgrade is { } plan && cluster.Major == plan.Old.Major)
+        {
+            WayBack.RequireRetired(journal, UpgradeTask.FollowBack, options, output);
+            return plan.Task == UpgradeTask.FollowBack ? journal
+                : WayBack.BeginToFollow(journal, options, output);
+        }
+
+        RequireSame(journal, UpgradeTask.Follow);
+        if (cluster.Major == (journal?.Progress.Upgrade!.New.Major ?? membership.Major))
+        {
+            return journal;
+        }
+
+        UpgradePlan.RequireNoEarlier(server);
+        if (cluster.Major < membership.Major)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"that cluster runs PostgreSQL {cluster.Major}, of which this host has no data",
+                "Run \"pgraft remove --here\", and have this host join as a new one.");
+        }
+
+        RequireLeftBehind(server, membership);
+        var sides = Sides.Plan(server, membership, cluster.Major);
+        membership.Launch = server.Postmaster is null ? membership.Launch : Launch.Of(server);
+        new ServerControl(server, sides.Old.Installation, membership.Launch).RequireRights();
+        sides.Debian?.TellPlan(output);
+        output.Step(
+            "Plan",
+            $"this server stops, and is copied in PostgreSQL {cluster.Major}. Its old data stays "
+                + $"in {sides.OldData} until \"pgraft upgrade --finish\"");
+        output.Confirm("Continue?", options.IsConfirmed);
+        return Begin(
+            JournalOf(membership, new(UpgradeTask.Follow, sides.Old, sides.New, null, [])));
+    }
+
+    /// <summary>Refuses to stop a server that is still a member of a working cluster, because the
+    /// token may be that of another cluster with the same name.</summary>
+    public static void RequireLeftBehind(LocalServer server, Membership membership)
+    {
+        using var local = server.Postmaster is null || membership.Member.IsReplica
+            ? null
+            : Session.OpenLocal(server, Session.Patient);
+        if (local?.IsTrue("(SELECT worker = 'RUNNING' AND quorum FROM pgraft.health)") == true)
+        {
+            throw new CommandException(
+                ExitCode.Refused, "this server is a member of a cluster that runs",
+                "Check the host and the token. If they are right, stop this server first.");
+        }
+    }
+
+    private static void RequireSameName(Enrollment cluster, string name)
+    {
+        if (cluster.Cluster != name)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"that token is for {cluster.Cluster}, and this host belongs to {name}",
+                "Use the command that the upgrade of this cluster has printed.");
+        }
+    }
+
+    private void Prepare()
+    {
+        Sides.Debian?.DropUnused();
+        KeepOldMember();
+        StopUnit.Of(Plan.Old.Server)?.Remove(Output);
+    }
+
+    private void Retire()
+    {
+        RetireOldMember();
+        SetupLock.Clear(Plan.Old.Server);
+        if (Sides.IsInPlace)
+        {
+            Sides.SetAside(Plan.Old, _ => true);
+        }
+    }
+
+    // If pg_wal is a link, a join puts the new WAL beside the WAL of the data that it replaces. The
+    // join does not see the old data here, so it gets a stand-in that has only that link and
+    // PG_VERSION.
+    private void KeepPlaceOfWal()
+    {
+        string link = $"{Sides.OldData}/{Wal.Directory}";
+        if (Files.IsLink(link))
+        {
+            Disk.SetLink(
+                $"{Plan.New.Data}/{Wal.Directory}",
+                Path.GetFullPath(Files.ReadLink(link), Plan.Old.Data));
+            Files.WritePrivate($"{Plan.New.Data}/PG_VERSION", $"{Plan.New.Major}\n");
+        }
+    }
+}

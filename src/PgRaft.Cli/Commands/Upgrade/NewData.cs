@@ -1,0 +1,287 @@
+// The data directory that pg_upgrade fills, or only checks. It is inside the old data directory, so
+// that hard links work, and has a name that backups skip.
+//
+// The servers that pg_upgrade starts do not load pgraft: they are no members, and must commit
+// without a permit. They have all other settings, so one that the new version refuses shows here.
+// Threading: one thread. Failure: CommandException with what pg_upgrade has found.
+using System.Text.RegularExpressions;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+using PgRaft.Core.Failover;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output output)
+{
+    public const string DirectoryName = $"{DataCopy.Unsaved}pgraft.upgrade";
+
+    /// <summary>With its control file under this name, no server starts on the old data.</summary>
+    public const string DisabledControl = $"{ControlFile.Name}.old";
+
+    private const int FirstWithChecksums = 18;
+    private const int ShownLines = 12;
+
+    private const string Facts = """
+        SELECT pg_encoding_to_char(encoding) AS encoding, datcollate, datctype,
+            (SELECT rolname FROM pg_roles WHERE oid = 10) AS superuser,
+            current_setting('data_checksums')::boolean AS has_checksums,
+            current_setting('data_directory_mode') <> '0700' AS has_group,
+            pg_size_bytes(current_setting('wal_segment_size')) >> 20 AS segment_mb,
+            current_setting('shared_preload_libraries') AS libraries
+        FROM pg_database WHERE datname = 'template0'
+        """;
+
+    private string _superuser = "";
+    private string _libraries = "";
+
+    public string Directory => $"{sides.Old.Data}/{DirectoryName}";
+
+    private LocalServer OldServer => sides.Old.Server;
+
+    // pg_upgrade works here, and leaves its scripts here.
+    private string Scripts => $"{Directory}/scripts";
+
+    private string Rules => $"{Directory}/pg_hba.conf";
+
+    // The places of the new WAL and tablespaces. Their number is a hash that stands where a
+    // member's copy has its node id, and a join's copy a random number, so the names do not
+    // collide.
+    private Places Places => new(
+        sides.Old.Data, $"{(uint)sides.New.Aside.Aggregate(0, (sum, c) => sum * 31 + c)}",
+        name => name.StartsWith($"PG_{sides.New.Major}_", StringComparison.Ordinal));
+
+    /// <summary>Tries the upgrade beside the running server, and leaves nothing behind.</summary>
+    /// <param name="local">A superuser's session on it.</param>
+    /// <param name="transfer">How pg_upgrade would transfer the files. The trial checks that the
+    /// file system supports it.</param>
+    public void Try(Session local, Transfer transfer)
+    {
+        Remove();
+        try
+        {
+            Create(local, isTrial: true);
+            RunTool(
+                transfer, sides.Old.Data, "--check", $"--old-port={local.Server.Port}",
+                $"--new-port={(local.Server.Port == 50432 ? 50433 : 50432)}");
+            if (BackupPlan.Read(OldServer, local) is { } backups)
+            {
+                TryBackupTool(backups.Program);
+            }
+
+            // Only the primary rehearses the restore of the schemas, because a standby has the same
+            // ones.
+            if (!local.IsTrue("pg_is_in_recovery()"))
+            {
+                new Rehearsal(sides.New, Directory, OldServer.Home, _superuser).Run(local);
+            }
+        }
+        finally
+        {
+            Remove();
+        }
+    }
+
+    /// <param name="local">A superuser's session on the old server.</param>
+    /// <param name="isTrial">Whether the directory is only for a trial, and so need not be flushed
+    /// to disk.</param>
+    public void Create(Session local, bool isTrial)
+    {
+        var facts = local.Rows(Facts).FirstOrDefault() ?? throw new CommandException(
+            ExitCode.Refused, "pg_upgrade needs the database template0, which this server lacks",
+            "Create it again, or move the data with pg_dumpall.");
+        _superuser = (string)facts["superuser"]!;
+        _libraries = string.Join(',', ((string)facts["libraries"]!).Split(',')
+            .Where(name => !ClusterSettings.ListsPgraft(name))
+            .Select(name => name.Trim(' ', '"').Replace("$libdir/", "")));
+        if ($"{sides.Old.Data}{sides.Old.Config}{_libraries}".AsSpan().ContainsAny("'\"$`\\"))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "pg_upgrade cannot take quotes, \"$\" or \"\\\" in this server's paths",
+                "Rename its directories, or the entries of shared_preload_libraries.");
+        }
+
+        var wal = isTrial ? null : Places.Of(sides.Old.Data).Find(place => place.IsWal);
+        string?[] options =
+        [
+            $"--pgdata={Directory}", $"--username={_superuser}", "--auth=trust",
+            $"--encoding={facts["encoding"]}", "--locale=C", $"--lc-collate={facts["datcollate"]}",
+            $"--lc-ctype={facts["datctype"]}", $"--wal-segsize={facts["segment_mb"]}",
+            (bool)facts["has_checksums"]! ? "--data-checksums"
+                : sides.New.Major >= FirstWithChecksums ? "--no-data-checksums" : null,
+            (bool)facts["has_group"]! ? "--allow-group-access" : null,
+            isTrial ? "--no-sync" : null,
+            wal is null ? null : $"--waldir={Places.ChooseNew(wal.Path, isWal: true, [wal])}",
+        ];
+        sides.New.Installation.Run(new("initdb", [.. options.OfType<string>()]));
+        Configure(local);
+        Files.CreateDirectory(Scripts);
+    }
+
+    /// <summary>Runs pg_upgrade, after <see cref="Create"/> and with the old server stopped. It
+    /// then disables the old server, which would otherwise take writes that the new one
+    /// lacks.</summary>
+    public void Fill(Transfer transfer)
+    {
+        RunTool(
+            transfer, sides.Old.Config, $"--jobs={Environment.ProcessorCount}",
+            $"--old-options=-c shared_preload_libraries='{_libraries}' -c hba_file='{Rules}' "
+                + "-c logging_collector=off");
+        if (Files.Exists($"{sides.Old.Data}/{ControlFile.Name}"))
+        {
+            Files.Rename(
+                $"{sides.Old.Data}/{ControlFile.Name}", $"{sides.Old.Data}/{DisabledControl}");
+        }
+
+        Libc.SyncDirectory($"{sides.Old.Data}/global");
+    }
+
+    /// <summary>Takes back all that <see cref="Create"/> and <see cref="Fill"/> have done. The old
+    /// data is unharmed, as long as the new server has only been started by pg_upgrade.</summary>
+    public void Discard()
+    {
+        Remove();
+        if (OldServer.ListOfPostmaster("cmdline", '\0').Contains("-b"))
+        {
+            sides.Old.Installation.Run(new("pg_ctl", "stop", "--mode=fast", "-D", sides.Old.Data));
+        }
+
+        Places.Of(sides.Old.Data).Where(place => !place.IsWal).ToList().ForEach(Places.Empty);
+        Enable(sides.Old.Data);
+    }
+
+    /// <summary>Lets a server start on old data again.</summary>
+    public static void Enable(string data)
+    {
+        if (Files.Exists($"{data}/{DisabledControl}"))
+        {
+            Files.Rename($"{data}/{DisabledControl}", $"{data}/{ControlFile.Name}");
+        }
+    }
+
+    /// <summary>Moves the upgraded data into the new server's data directory, which has no data
+    /// yet.</summary>
+    public void Place()
+    {
+        if (Files.TryRead($"{Scripts}/update_extensions.sql") is { } script)
+        {
+            Files.WritePrivate($"{sides.Directory}/update_extensions.sql", script);
+        }
+
+        System.IO.Directory.SetCurrentDirectory(sides.New.Data);
+        Exchange.Move(Directory, sides.New.Data, Exchange.IsData);
+        Disk.MakeDirectory($"{sides.New.Data}/pg_stat_tmp");
+        Files.Delete(Directory);
+    }
+
+    // If an earlier run of this program was killed, its pg_upgrade may still be at work here.
+    private void Remove()
+    {
+        Wait.For(output, stallLimit, () => Files.Names("/proc")
+            .FirstOrDefault(pid => pid.All(char.IsAsciiDigit)
+                && Files.IsSameFile($"/proc/{pid}/cwd", Scripts)) is { } found
+            ? $"process {found} of an earlier pg_upgrade still runs"
+            : null);
+        if (new LocalServer(Directory, Directory).Postmaster is not null)
+        {
+            sides.New.Installation.Run(new("pg_ctl", "stop", "--mode=immediate", "-D", Directory));
+        }
+
+        Places.Of(Directory).Where(p => p.IsWal && Places.IsOfCopy(p)).ToList()
+            .ForEach(Places.Empty);
+        Files.Delete(Directory);
+    }
+
+    private void Configure(Session local)
+    {
+        (string Name, string Value)[] own =
+        [
+            ("data_directory", Directory), ("hba_file", Rules),
+            ("ident_file", $"{Directory}/pg_ident.conf"),
+            ("external_pid_file", $"{Directory}/external.pid"),
+            ("shared_preload_libraries", _libraries), ("ssl", "off"), ("archive_mode", "off"),
+            ("synchronous_standby_names", ""), ("logging_collector", "off"),
+            ("log_destination", "stderr"), ("huge_pages", "off"), ("shared_buffers", "128MB"),
+        ];
+        var settings = local
+            .Rows("SELECT name, setting FROM pg_file_settings WHERE name <> '' ORDER BY seqno")
+            .Select(row => (Name: (string)row!["name"]!, Value: (string)row["setting"]!))
+            .Where(s => sides.Debian is null || s.Name != DebianClusters.ObsoleteSetting);
+        Files.WritePrivate(
+            $"{Directory}/postgresql.conf",
+            string.Concat(settings.Concat(own).Select(s => ConfigText.Line(s.Name, s.Value))));
+        if (sides.New.Installation.TrySetting(new(Directory, Directory), "port")
+            is { Status: not 0 } refusal)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"PostgreSQL {sides.New.Major} does not accept this server's settings",
+                "Take them out of its files, or use \"pgraft config unset\".",
+                refusal.Errors);
+        }
+    }
+
+    // An old release of pgBackRest does not know the control file of a new PostgreSQL.
+    private void TryBackupTool(string program)
+    {
+        var tool = new PgBackRest(program, $"{Directory}/pgbackrest");
+        tool.Configure($"repo1-path={tool.Directory}/repo\n", $"pg1-path={Directory}\n");
+        try
+        {
+            tool.Run("stanza-create", "--no-online");
+        }
+        catch (CommandException e)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"{program} cannot back up PostgreSQL {sides.New.Major}",
+                "Install a newer pgBackRest on every server's host.", e.Message);
+        }
+    }
+
+    private void RunTool(Transfer transfer, string oldDirectory, params string[] options)
+    {
+        var result = Programs.TryRun(
+            "env",
+            [
+                $"--chdir={Scripts}", sides.New.Installation.PathOf("pg_upgrade"),
+                $"--old-bindir={sides.Old.Programs}", $"--new-bindir={sides.New.Programs}",
+                $"--old-datadir={oldDirectory}", $"--new-datadir={Directory}",
+                $"--username={_superuser}", $"--socketdir={OldServer.Home}",
+                .. transfer == Transfer.Copy ? [] : (string[])[$"--{transfer}".ToLowerInvariant()],
+                .. options,
+            ]);
+        if (result.Status != 0)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"pg_upgrade cannot upgrade to PostgreSQL {sides.New.Major}",
+                "Correct what it names, and run the same command again.",
+                Findings($"{result.Output}\n{result.Errors}"));
+        }
+    }
+
+    // The message quotes the report files that pg_upgrade names, because they are removed with the
+    // directory.
+    private string Findings(string text)
+    {
+        var files = ReportFile().Matches(text).Select(file => file.Value).Distinct().SelectMany(
+            file => Excerpt(Files.Read($"{Directory}/{file}").Split('\n')));
+        string[] lines = text.Split('\n');
+        int lastPassed = Array.FindLastIndex(lines, line => line.TrimEnd() is [.., ' ', 'o', 'k']);
+        return string.Join(
+            '\n', lines.Skip(lastPassed + 1).Concat(files).Where(line => line.Trim() != ""));
+    }
+
+    // The excerpt begins at the error if there is one, because a long statement may follow it and
+    // fill the last lines.
+    private static IEnumerable<string> Excerpt(string[] lines) =>
+        Array.FindIndex(lines, line => line.Contains("ERROR:") || line.Contains("FATAL:"))
+            is >= 0 and var error
+            ? lines.Skip(error).Take(ShownLines)
+            : lines.TakeLast(ShownLines);
+
+    [GeneratedRegex(@"pg_upgrade_output\.d/[\w./]+\.(txt|log)")]
+    private static partial Regex ReportFile();
+}

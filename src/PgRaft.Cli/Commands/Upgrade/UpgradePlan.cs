@@ -1,0 +1,248 @@
+// Whether the cluster can be upgraded, and what that will cost. Every server tries it beside its
+// running database, so that no host turns out to be unfit once the primary has been upgraded.
+// Threading: one thread. Failure: CommandException, before anything is changed.
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Jobs;
+using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
+
+namespace PgRaft.Cli.Commands;
+
+/// <summary>The upgrade that the user has asked for.</summary>
+/// <param name="Major">The new version.</param>
+/// <param name="Transfer">How pg_upgrade transfers the files. Null means hard links, which are then
+/// allowed only if a standby keeps the old data.</param>
+/// <param name="StaysStrict">Whether the user accepts that commits wait until a standby has
+/// joined.</param>
+/// <param name="Wait">How long to wait for running transactions, and for poolers.</param>
+internal sealed record UpgradeWish(int Major, Transfer? Transfer, bool StaysStrict, TimeSpan Wait);
+
+internal sealed class UpgradePlan(
+    SetupOptions options, LocalServer server, Output output, UpgradeWish wish)
+{
+    // pg_upgrade keeps logical slots and the state of subscriptions from this version on.
+    private const int FirstThatKeepsSlots = 17;
+
+    // This is about what a network of 1 Gbit/s carries.
+    private const long AssumedBytesPerSecond = 100L << 20;
+    private const int JoinSeconds = 10;
+    private const int TrialSeconds = 3600;
+
+    private const string Situation = """
+        SELECT mode, (SELECT sum(pg_database_size(oid)) FROM pg_database)::bigint AS bytes,
+            current_setting('pgraft.data_dir') AS data_dir,
+            current_setting('archive_mode') <> 'off' AS archives,
+            current_setting('archive_command') AS archive_command,
+            EXISTS (SELECT FROM pg_subscription) AS has_subscriptions
+        FROM pgraft.failover
+        """;
+
+    private const string Slots = """
+        SELECT slot_name, active, slot_type = 'logical' AND $1::boolean AS is_kept
+        FROM pg_replication_slots WHERE NOT temporary AND slot_name !~ '^pgraft_([0-9]+|fetch)$'
+        ORDER BY slot_name
+        """;
+
+    private readonly ClusterAccess _cluster = new(server, output);
+
+    private Transfer Transfer => wish.Transfer ?? Transfer.Link;
+
+    /// <summary>Refuses if this host still keeps the way back of an earlier upgrade, because it can
+    /// keep only one.</summary>
+    public static void RequireNoEarlier(LocalServer server)
+    {
+        var journal = UpgradeOperation.Read(server);
+        UpgradeOperation.RequireSame(journal, task: null);
+        if (journal?.Progress.Upgrade is { } earlier)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"this host keeps a way back to PostgreSQL {earlier.Old.Major}",
+                "Give it up first, with \"pgraft upgrade --finish\".");
+        }
+    }
+
+    /// <summary>Has each other server do a task of <see cref="HostTrial"/>.</summary>
+    public static void AskHosts(
+        ClusterAccess cluster, IEnumerable<LocalMember> servers, int major, bool saves)
+    {
+        foreach (var other in servers)
+        {
+            using var session = cluster.Login!.Open(other.Server, TrialSeconds);
+            if ((string?)session.Value("pgraft.try_upgrade($1::integer, $2::boolean)", major, saves)
+                is { } problem && problem.Split('\n', 3) is [var message, var hint, var detail])
+            {
+                throw new CommandException(
+                    ExitCode.Refused, $"node {other.NodeId} at {other.Server}: {message}",
+                    $"On that host: {hint}", detail is "" ? null : detail);
+            }
+        }
+    }
+
+    /// <summary>Returns the journal, which is not saved yet, and what --check prints.</summary>
+    public (Journal Journal, JsonObject Summary) Make()
+    {
+        RequireNoEarlier(server);
+        var membership = UpgradeOperation.MemberOf(server);
+        using var local = BackupRun.OpenPrimary(server);
+        if (RotationPlan.FindingsOf(membership.Member.NodeId, local).Any())
+        {
+            throw new CommandException(
+                ExitCode.Refused, "a rotation of the secrets has not finished",
+                "Run \"pgraft rotate\" first.");
+        }
+
+        var situation = local.Row(Situation);
+        var slots = local.Rows(Slots, membership.Major >= FirstThatKeepsSlots);
+        var others = ReadOthers(local);
+        var servers = others.Where(other => other.Port != 0).ToArray();
+        RequireFit(local, membership, situation, slots, servers);
+        var sides = Sides.Plan(server, membership, wish.Major);
+        membership.Launch = Launch.Of(server);
+        new ServerControl(server, sides.Old.Installation, membership.Launch).RequireRights();
+        if (Transfer == Transfer.Copy)
+        {
+            DataCopy.RequireRoom(server, local);
+        }
+
+        output.Progress("Check", "pg_upgrade tries this server");
+        new NewData(sides, options.StallLimit, output).Try(local, Transfer);
+        output.Step("Check", $"this server can be upgraded with {sides.New.Programs}");
+        foreach (var other in servers)
+        {
+            AskHosts(_cluster, [other], wish.Major, saves: false);
+            output.Step("Check", $"node {other.NodeId} at {other.Server} can follow");
+        }
+
+        var summary = Tell(sides, situation, slots, servers);
+        var progress = new UpgradeProgress(
+            UpgradeTask.Upgrade, sides.Old, sides.New, Transfer, others);
+        return (UpgradeOperation.JournalOf(membership, progress), summary);
+    }
+
+    private static string[] NamesOf(JsonArray slots, Func<JsonNode, bool> fits) =>
+        [.. slots.Where(slot => fits(slot!)).Select(slot => (string)slot!["slot_name"]!)];
+
+    // A witness has no server, and so the port 0. A server that has just come back gets some time.
+    private LocalMember[] ReadOthers(Session local) => Wait.Get(
+        output, TimeSpan.FromSeconds(30), () => local.Rows("""
+            SELECT node_id, role, note, c.address AS server, n.address, n.port
+            FROM pgraft.cluster c LEFT JOIN pgraft.nodes n USING (node_id)
+            WHERE role <> 'primary' ORDER BY node_id
+            """).Select(row =>
+        {
+            var (role, at) = ((string?)row!["role"], Endpoint.OfMember((string?)row["server"]));
+            return role == "witness" || (at is not null && role is "standby" or "replica")
+                ? new LocalMember(
+                    (int)row["node_id"]!, (string?)row["address"] ?? at!.Host,
+                    role == "witness" ? 0 : at!.Port, (int?)row["port"] ?? 0,
+                    null, null, null, null)
+                {
+                    ReplicaOf = role == "replica" ? "" : null,
+                }
+                : throw new CommandException(
+                    ExitCode.Unavailable,
+                    $"node {row["node_id"]} cannot be checked ({row["note"] ?? role}); start it, "
+                        + $"or run \"pgraft remove {row["node_id"]}\"");
+        }).ToArray());
+
+    private void RequireFit(
+        Session local, Membership membership, JsonObject situation, JsonArray slots,
+        LocalMember[] servers)
+    {
+        (string Problem, string Hint)? obstacle =
+            wish.Major <= membership.Major
+                ? ($"the cluster runs PostgreSQL {membership.Major} already",
+                    "Name a later major version with --to.")
+            : !local.MayCall("pgraft.try_upgrade")
+                ? ("an upgrade needs the extension's version 1.3",
+                    "Finish the upgrade of pgraft, and run ALTER EXTENSION pgraft UPDATE.")
+            : (string?)situation["data_dir"] != server.RaftDirectory
+                ? ($"pgraft.data_dir is not \"{server.RaftDirectory}\"",
+                    "Upgrade by hand, as by-hand.md says.")
+            : (string?)situation["mode"] == "strict" && !wish.StaysStrict
+                ? ("in \"strict\" no commit would be acknowledged until a standby has copied "
+                        + $"{TextTable.Size((long)situation["bytes"]!)}",
+                    "Run \"pgraft config set mode=sync\" for the time of the upgrade, or give "
+                        + "--stay-strict to let commits wait.")
+            : wish.Transfer is null && servers.All(other => other.IsReplica)
+                ? ("there would be no way back, because no standby keeps the old data",
+                    "Give --transfer copy or clone to keep it on this host, or --transfer link to "
+                        + "do without.")
+            : NamesOf(slots, slot => (bool)slot["is_kept"]! && !(bool)slot["active"]!)
+                is [_, ..] idle
+                ? ($"no consumer reads from the slots {string.Join(", ", idle)}",
+                    "pg_upgrade needs all their changes consumed. Start their consumers, or drop "
+                        + "them.")
+            : null;
+        if (obstacle is var (problem, hint))
+        {
+            throw new CommandException(ExitCode.Refused, problem, hint);
+        }
+    }
+
+    private JsonObject Tell(
+        Sides sides, JsonObject situation, JsonArray slots, LocalMember[] servers)
+    {
+        long bytes = (long)situation["bytes"]!;
+        long seconds = JoinSeconds + bytes / AssumedBytesPerSecond;
+        string[] lost = NamesOf(slots, slot => !(bool)slot["is_kept"]!);
+        output.Step(
+            "Plan",
+            $"PostgreSQL {sides.Old.Major} becomes {sides.New.Major} on this host. Sessions end, "
+                + "and writes pause while pg_upgrade runs");
+        sides.Debian?.TellPlan(output);
+        if (servers is [_, ..])
+        {
+            output.Step(
+                "Plan",
+                "the cluster has no standby until another host has copied "
+                    + $"{TextTable.Size(bytes)}: about "
+                    + (seconds < 120 ? $"{seconds} s" : $"{seconds / 60} min") + " at 1 Gbit/s"
+                    + ((string?)situation["mode"] == "strict" ? ". Commits wait that long" : ""));
+        }
+
+        output.Step(
+            "Way back",
+            Transfer != Transfer.Link ? "this host and each standby keep the old data"
+            : servers.Any(other => !other.IsReplica) ? "each standby keeps the old data"
+            : "there is none, once the new server has started");
+        if (PgBackRest.IsIn((string)situation["archive_command"]!))
+        {
+            output.Step(
+                "Backups", "continue, but \"pgraft restore\" cannot go back to before the upgrade");
+        }
+
+        Warn(sides, situation, lost);
+        return new()
+        {
+            ["from"] = sides.Old.Major,
+            ["to"] = sides.New.Major,
+            ["transfer"] = $"{Transfer}".ToLowerInvariant(),
+            ["bytes"] = bytes,
+            ["seconds_without_standby"] = servers is [] ? null : seconds,
+            ["lost_slots"] = new JsonArray([.. lost.Select(name => JsonValue.Create(name))]),
+        };
+    }
+
+    private void Warn(Sides sides, JsonObject situation, string[] lostSlots)
+    {
+        string command = (string)situation["archive_command"]!;
+        string?[] warnings =
+        [
+            lostSlots is [] ? null
+                : $"pg_upgrade does not keep the slots {string.Join(", ", lostSlots)}; their "
+                    + "consumers have to begin again",
+            (bool)situation["has_subscriptions"]! && sides.Old.Major < FirstThatKeepsSlots
+                ? "pg_upgrade disables subscriptions, and does not keep how far they have come"
+                : null,
+            (bool)situation["archives"]! && !(PgBackRest.IsIn(command) && command is [.., 'p'])
+                ? "your own archive gets the WAL of a new database system; give it a new place, "
+                    + "and make a new base backup"
+                : null,
+        ];
+        Array.ForEach([.. warnings.OfType<string>()], text => output.Step("Warning", text));
+    }
+}

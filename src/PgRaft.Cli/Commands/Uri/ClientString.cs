@@ -1,0 +1,87 @@
+// pgraft uri: prints the hosts that an application should try, in the syntax of its driver.
+// Threading: one thread. Failure: CommandException.
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Services;
+
+namespace PgRaft.Cli.Commands;
+
+internal sealed class ClientString(ClusterAccess cluster, Output output)
+{
+    public static readonly Option<string> For = new("--for")
+    {
+        HelpName = "DRIVER",
+        Description = $"{string.Join(", ", Drivers.All.Select(d => d.Name))}. Default: libpq.",
+    };
+
+    public static readonly Option<bool> Direct = new("--direct")
+    {
+        Description = "Name the servers also if there are poolers, such as for a superuser.",
+    };
+
+    /// <param name="database">The application's database.</param>
+    /// <param name="prefersStandby">The string is for clients that only read.</param>
+    /// <param name="driverName">Null means libpq.</param>
+    /// <param name="isDirect">The string names the servers even if there are poolers.</param>
+    public ExitCode Print(string database, bool prefersStandby, string? driverName, bool isDirect)
+    {
+        var driver = Drivers.Find(driverName ?? "libpq");
+        using var session = cluster.Open();
+        var to = (isDirect ? null : ThroughPoolers(session, database, prefersStandby))
+            ?? new(Servers(session, prefersStandby), database, prefersStandby);
+        string text = driver.StringOf(to);
+        string cost = to.IsPooled
+            ? "The pooler notices a lost server. If a pooler's own host is lost: "
+                + (to.Hosts.Length == 1 ? "All its clients fail." : driver.Cost)
+            : driver.Cost;
+        output.Result(
+            new JsonObject
+            {
+                ["uri"] = text,
+                ["driver"] = driver.Name,
+                ["pooled"] = to.IsPooled,
+                ["if_a_host_is_lost"] = cost,
+            },
+            text);
+
+        // A script that is older than --for may read both streams as the connection string.
+        if (driverName is not null || !Console.IsErrorRedirected)
+        {
+            output.Step("Driver", $"{driver.Name}. If a host is lost: {cost}");
+        }
+
+        return ExitCode.Done;
+    }
+
+    // Returns null if there are no poolers. A pooler that is down is listed last, because it may
+    // come back.
+    private static Destination? ThroughPoolers(
+        Session session, string database, bool prefersStandby)
+    {
+        var poolers = !session.HasPoolers ? [] : session.Rows("""
+            SELECT address, pool_mode FROM pgraft.poolers
+            ORDER BY state IN ('silent', 'not connected'), address
+            """);
+        return poolers is [] ? null : new(
+            [.. poolers.Select(pooler => Endpoint.Parse((string)pooler!["address"]!))],
+            prefersStandby ? database + PoolerLogins.StandbySuffix : database, prefersStandby)
+        {
+            IsPooled = true,
+            PoolsTransactions = poolers.All(p => (string?)p!["pool_mode"] == "transaction"),
+        };
+    }
+
+    // Readers try the read replicas first. A replica that is delayed or has a problem is left out.
+    private Endpoint[] Servers(Session session, bool prefersStandby) =>
+    [
+        .. from member in cluster.Members(session)
+           let role = (string?)member["role"]
+           where role != "witness"
+               && (role != "replica" || (prefersStandby && member["note"] is null))
+           orderby role != "replica"
+           select Endpoint.OfMember((string?)member["address"]) ?? throw new CommandException(
+               ExitCode.Unavailable, $"the address of node {member["node_id"]} is not known",
+               "Start or remove it: clients would not find it if it became the primary."),
+    ];
+}

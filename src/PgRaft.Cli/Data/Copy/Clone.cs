@@ -1,0 +1,71 @@
+// The copy that a server makes automatically when pg_rewind cannot help.
+//
+// The old data stays until the copy is complete, checked and in place. So does whatever a failed
+// rewind has left of it.
+// Threading: one thread. Failure: IOException, to be tried again; the unfinished copy is removed.
+using System.Globalization;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+using static PgRaft.Cli.Data.Exchange;
+
+namespace PgRaft.Cli.Data;
+
+internal sealed class Clone(TaskSettings settings, Places places)
+{
+    // A copy with this label has every acknowledged commit, so it does not count as a restored
+    // backup (restored.c).
+    private const string OwnLabel = "pgraft rejoin";
+
+    /// <summary>A copy that cannot fit would fill the disk before it fails, and the member's log
+    /// may be on that disk. ZFS and Btrfs are not checked, because with compression they may need
+    /// less room.</summary>
+    public static void RequireRoom(Source source, string directory)
+    {
+        // Every role may measure the tablespace of its own database.
+        string[] size = source.Query(
+            "SELECT pg_tablespace_size(t.oid) FROM pg_tablespace t JOIN pg_database d "
+            + "ON dattablespace = t.oid WHERE spcname = 'pg_default' AND datname = 'postgres'");
+        var drive = new DriveInfo(directory);
+        if (long.TryParse(size.FirstOrDefault(), CultureInfo.InvariantCulture, out long needed)
+            && needed > drive.AvailableFreeSpace && drive.DriveFormat is not ("zfs" or "btrfs"))
+        {
+            throw new IOException(
+                $"the database has {TextTable.Size(needed)}, and "
+                + $"{TextTable.Size(drive.AvailableFreeSpace)} are free beside the old data");
+        }
+    }
+
+    public void Run(Source source)
+    {
+        MakeRoom();
+        RequireRoom(source, ".");
+        var command =
+            settings.CloneCommand.Trim() == "" ? null : new CloneCommand(settings.CloneCommand);
+        new CopyMaker(places, Copy, command, ServerLog.Write)
+        {
+            Options = [$"--label={OwnLabel}"],
+            HasArchive = settings.HasRestoreCommand,
+        }.Run(source, places.Of("."));
+        new Exchange(places).Seal();
+    }
+
+    // Keeps the old data as Aside. If the data directory holds only a stub, the old data is in Old,
+    // or in Copy if the rewind had nearly finished.
+    private static void MakeRoom()
+    {
+        if (IsStub && !Files.Exists(Aside))
+        {
+            if (Files.Exists(Old))
+            {
+                Disk.Rename(Old, Aside);
+            }
+            else if (Files.TryRead($"{Copy}/backup_label")?.Contains(Rewind.Label) == true)
+            {
+                Disk.Rename(Copy, Aside);
+            }
+        }
+
+        Disk.Remove(Copy);
+        Disk.Remove(Old);
+    }
+}

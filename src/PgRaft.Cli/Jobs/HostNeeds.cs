@@ -1,0 +1,284 @@
+// Finds what the databases need and this host lacks: locales, the version of their sort order, the
+// libraries of functions and slots, and the directories of tablespaces. A standby can replay WAL
+// without them, so the lack would show only when a client connects.
+//
+// The running server is asked, because only it knows its environment. No library is loaded for
+// this: that would run its code in a server that is in use.
+// Threading: one thread. Failure: none; what could not be checked is a finding.
+using System.Text.Json.Nodes;
+using Npgsql;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Host;
+using HostFinding = PgRaft.Server.Database.HostFinding;
+using InspectionFile = PgRaft.Server.Database.InspectionFile;
+
+namespace PgRaft.Cli.Jobs;
+
+internal sealed class HostNeeds(LocalServer server)
+{
+    private const int MostNamesShown = 3;
+
+    // A connection limit of -2 marks a database whose removal was interrupted.
+    private const string Databases =
+        "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1";
+
+    // Only recent minor releases have output_plugin_libraries. A role or a database may have its
+    // own value, and then no plugin counts as refused.
+    private const string Plugins = """
+        SELECT plugin, slot_name, coalesce(
+            plugin <> ALL (SELECT btrim(name, ' "') FROM string_to_table(allowed, ',') name)
+                AND allowed IS NOT NULL AND NOT EXISTS (
+                    SELECT FROM pg_db_role_setting, unnest(setconfig) setting
+                    WHERE starts_with(setting, 'output_plugin_libraries=')), false) AS is_refused
+        FROM pg_replication_slots, current_setting('output_plugin_libraries', true) allowed
+        WHERE plugin IS NOT NULL ORDER BY slot_name
+        """;
+
+    // The directory's content is checked, because the mount point of a missing volume exists and is
+    // empty.
+    private const string MissingTablespaces = """
+        SELECT spcname FROM pg_tablespace
+        WHERE spcname NOT IN ('pg_default', 'pg_global') AND NOT EXISTS (
+            SELECT FROM pg_ls_dir('pg_tblspc/' || oid, true, false) entry
+            WHERE starts_with(entry, 'PG_' || current_setting('server_version_num')::int / 10000))
+        ORDER BY 1
+        """;
+
+    // PostgreSQL 14 records no version for a database's own collation.
+    private const string OwnCollation = """
+        SELECT datcollversion AS built, pg_database_collation_actual_version(oid) AS actual
+        FROM pg_database WHERE datname = current_database()
+        """;
+
+    private const string Needs = """
+        SELECT
+            ARRAY(SELECT DISTINCT probin FROM pg_proc WHERE probin IS NOT NULL) AS libraries,
+            ARRAY(SELECT oid::regcollation::text FROM pg_collation WHERE oid IN (
+                SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass
+                    AND deptype <> 'p')) AS collations
+        """;
+
+    // Searches for a library as PostgreSQL does. From release 18 on, PostgreSQL also looks for
+    // "$libdir/name" along the path.
+    private const string HasLibrary = """
+        EXISTS (SELECT
+            FROM regexp_replace($1, '^\$libdir/', '') name,
+                unnest(ARRAY[$1] || ARRAY(
+                    SELECT directory || '/' || name
+                    FROM string_to_table(current_setting('dynamic_library_path'), ':') directory
+                    WHERE strpos(name, '/') = 0 AND (name = $1
+                        OR current_setting('server_version_num')::integer >= 180000))) path,
+                unnest(ARRAY['', '.so']) suffix,
+                pg_stat_file(replace(
+                    path, '$libdir', (SELECT c.setting FROM pg_config c WHERE c.name = 'PKGLIBDIR'))
+                    || suffix, true) file
+            WHERE NOT file.isdir)
+        """;
+
+    // Maps each problem to the databases or slots that have it, so that a thousand of them make one
+    // finding.
+    private readonly Dictionary<Problem, List<string>> _problems = [];
+
+    private readonly record struct Problem(
+        string Severity, string Name, string Finding, string Advice);
+
+    private IEnumerable<HostFinding> Findings => _problems.Select(each => new HostFinding(
+        each.Key.Severity, each.Key.Name, Some(each.Value), each.Key.Finding, each.Key.Advice));
+
+    /// <summary>Writes the findings into the member's directory, for the core. Returns false if
+    /// the server could not be asked.</summary>
+    /// <param name="memberDirectory">pgraft.data_dir.</param>
+    /// <param name="figures">Further lines of the file.</param>
+    public bool Record(string memberDirectory, string figures = "")
+    {
+        bool isAsked = TryInspect();
+        string path = $"{memberDirectory}/{InspectionFile.Name}";
+        string text = InspectionFile.TextOf(Findings) + figures;
+        if ((isAsked || _problems.Count > 0) && Files.TryRead(path) != text)
+        {
+            Files.WritePrivate(path, text);
+        }
+
+        return isAsked;
+    }
+
+    /// <summary>Prints the findings, for a server that has just become part of a cluster.</summary>
+    public void Warn(Output output)
+    {
+        _ = TryInspect();
+        foreach (var finding in Findings.Where(f => f.Severity != HostFinding.Notice))
+        {
+            output.Step("Warning", $"{finding.Finding}\n{"",-9} {finding.Advice}");
+        }
+    }
+
+    private static string Some(List<string> names) => names.Count > MostNamesShown
+        ? $"{string.Join(", ", names.Take(MostNamesShown))} and {names.Count - MostNamesShown} more"
+        : string.Join(", ", names);
+
+    private static Problem NotChecked(string cause) => new(
+        HostFinding.Notice, "databases", $"locales and libraries were not checked: {cause}",
+        "Let the server's system user log in to every database as a superuser: by a local rule "
+            + "with the method peer, or with a password in its ~/.pgpass.");
+
+    private static Problem RefusesPlugin(string plugin) => new(
+        "critical", "output_plugin_libraries", $"this server does not allow the plugin {plugin}",
+        "Add it to \"output_plugin_libraries\" on all servers, with \"pgraft config set\".");
+
+    private static Problem LacksTablespace(string name) => new(
+        "critical", "tablespace", $"this host lacks the directory of \"{name}\"",
+        "Mount its volume, and restart this server. If the data is lost, run \"pgraft reinit\".");
+
+    private static Problem LacksLocale(CommandException error) => new(
+        "critical", "locale", $"this host lacks a locale: {error.Detail ?? error.Message}",
+        "Install it (Debian: add it to /etc/locale.gen, and run locale-gen), and restart this "
+            + "server. Until then applications fail when it is the primary.");
+
+    private static Problem LacksLibrary(string library) => new(
+        "critical", "library", $"this host lacks the library {library}",
+        "Install the package that has it on the other hosts. If none has it, drop what needs it.");
+
+    // A temporary error is not a finding, and must not replace the earlier findings.
+    private bool IsPassing(CommandException error) => error.SqlState is { } state
+        ? state[..2] is "40" or "53" or "57"
+        : error.Code != ExitCode.Unavailable || server.Postmaster is null || server.IsStopping;
+
+    private bool TryInspect()
+    {
+        try
+        {
+            using var session = Session.OpenLocal(server, Session.Patient);
+            if (session.IsTrue("current_setting('is_superuser')::boolean"))
+            {
+                Inspect(session);
+                return true;
+            }
+
+            Add(NotChecked("only a superuser may look at files"), "this server");
+        }
+        catch (CommandException e)
+        {
+            _problems.Clear();
+            if (!IsPassing(e))
+            {
+                Add(IsOfLocale(e) ? LacksLocale(e) : NotChecked(e.Message), "this server");
+            }
+        }
+
+        return false;
+    }
+
+    private void Inspect(Session session)
+    {
+        bool hasVersions = session.IsTrue("current_setting('server_version_num')::int >= 150000");
+        List<(string Library, string User)> libraries = [];
+        foreach (var slot in session.Rows(Plugins))
+        {
+            libraries.Add(((string)slot!["plugin"]!, $"slot \"{slot["slot_name"]}\""));
+            if ((bool)slot["is_refused"]!)
+            {
+                Add(RefusesPlugin(libraries[^1].Library), libraries[^1].User);
+            }
+        }
+
+        foreach (var tablespace in session.Rows(MissingTablespaces))
+        {
+            Add(LacksTablespace((string)tablespace!["spcname"]!), "tablespace");
+        }
+
+        foreach (string database in session.Rows(Databases).Select(d => (string)d!["datname"]!))
+        {
+            string user = $"database \"{database}\"";
+            libraries.AddRange(
+                InspectDatabase(database, user, hasVersions).Select(library => (library, user)));
+        }
+
+        foreach (var users in libraries.GroupBy(each => each.Library, each => each.User))
+        {
+            if (!session.IsTrue(HasLibrary, users.Key))
+            {
+                _problems[LacksLibrary(users.Key)] = [.. users];
+            }
+        }
+    }
+
+    // Returns the libraries that the database's functions need.
+    private string[] InspectDatabase(string database, string user, bool hasVersions)
+    {
+        try
+        {
+            using var session = Session.OpenLocal(server, Session.Patient, database);
+            var needs = session.Row(Needs);
+            if (hasVersions)
+            {
+                CompareVersions(session.Row(OwnCollation), "the default collation", user);
+            }
+
+            foreach (var collation in needs["collations"]!.AsArray())
+            {
+                InspectCollation(session, (string)collation!, user);
+            }
+
+            return [.. needs["libraries"]!.AsArray().Select(library => (string)library!)];
+        }
+        catch (CommandException e) when (!IsPassing(e))
+        {
+            // A database that was dropped meanwhile needs nothing.
+            if (e.SqlState != PostgresErrorCodes.InvalidCatalogName)
+            {
+                Add(IsOfLocale(e) ? LacksLocale(e) : NotChecked(e.Message), user);
+            }
+
+            return [];
+        }
+    }
+
+    // The server has quoted the name.
+    private void InspectCollation(Session session, string name, string user)
+    {
+        try
+        {
+            session.Value($"'a' < 'b' COLLATE {name}");
+            var versions = session.Row(
+                """
+                SELECT collversion AS built, pg_collation_actual_version(oid) AS actual
+                FROM pg_collation WHERE oid = $1::regcollation
+                """,
+                name);
+            CompareVersions(versions, $"the collation {name}", user);
+        }
+        catch (CommandException e) when (IsOfLocale(e))
+        {
+            Add(LacksLocale(e), user);
+        }
+    }
+
+    // The error's code is used, because messages may be translated. A login that refuses another
+    // setting has the same code, but its message names no locale.
+    private static bool IsOfLocale(CommandException error) =>
+        error.SqlState is PostgresErrorCodes.InvalidParameterValue
+            or PostgresErrorCodes.InternalError
+        && $"{error.Message} {error.Detail}".Contains("locale", StringComparison.OrdinalIgnoreCase);
+
+    private void CompareVersions(JsonObject versions, string collation, string user)
+    {
+        if (((string?)versions["built"], (string?)versions["actual"]) is ({ } built, { } actual)
+            && built != actual)
+        {
+            Add(
+                new(
+                    "warning", "collation",
+                    $"{collation} has the version {actual} on this host, and its indexes were "
+                        + $"built with {built}, so they may miss rows here",
+                    "Give all hosts the same C library and ICU. If they have, REINDEX, and then "
+                        + "refresh the version with ALTER DATABASE or ALTER COLLATION."),
+                user);
+        }
+    }
+
+    private void Add(Problem problem, string user)
+    {
+        _problems.TryAdd(problem, []);
+        _problems[problem].Add(user);
+    }
+}

@@ -1,0 +1,52 @@
+// The options of backup, restore and rotate, with their help.
+// Threading: one thread. Failure: none.
+using System.CommandLine;
+using static PgRaft.Cli.Member.Options;
+
+namespace PgRaft.Cli.Member;
+
+internal static class BackupOptions
+{
+    public static readonly Option<string> Repo = Text(
+        "--repo", "PLACE",
+        "A directory that all servers share, or s3://, gs:// or azure:// with bucket and path.");
+
+    public static readonly Option<string> RepoOptions = Text(
+        "--repo-options", "FILE", "A file with options of pgBackRest, such as repo1-s3-key=KEY.");
+
+    public static readonly Option<string> Every = Text(
+        "--every", "TIME", "How often a backup is made. Default: 1d.");
+
+    public static readonly Option<string> Keep = Text(
+        "--keep", "TIME", "How far back one can restore, at least. Default: 14d.");
+
+    public static readonly Option<bool> Full = new("--full")
+    {
+        Description = "Save all files, and not only those that have changed.",
+    };
+
+    public static readonly Option<string> ToTime = Text(
+        "--to", "TIME", "Such as '2026-03-01 14:05', 'yesterday 18:00' or '10 minutes ago'.");
+
+    public static readonly Option<string> ToPoint = Text(
+        "--to-point", "NAME", "A restore point, of pg_create_restore_point().");
+
+    public static readonly Option<string> Label = Text(
+        "--backup", "LABEL", "The backup to begin with. Default: the newest that fits.");
+
+    public static readonly Option<bool> AsCopy = new("--copy")
+    {
+        Description = "Make a single server in -D, which archives nothing and contacts no host.",
+    };
+
+    public static readonly Option<bool> AcceptGap = new("--accept-loss")
+    {
+        Description = "Also if the WAL ends at a gap in the archive.",
+    };
+
+    public static readonly Argument<string> RotatedContact = new("HOST")
+    {
+        Description = "Only on a witness: a server, as the first command has printed it.",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+}

@@ -1,0 +1,108 @@
+// Creates the member's directory, and keeps a second set-up away from it. If nothing was begun in
+// the directory, it is removed again.
+// Threading: between processes; the lock ends with its process. Failure: CommandException.
+using System.Text;
+using PgRaft.Cli.Commands;
+using PgRaft.Cli.Data;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Jobs;
+
+namespace PgRaft.Cli.Member;
+
+internal sealed class SetupLock : IDisposable
+{
+    private const int LongestSocketPath = 107;
+    private const int WouldBlock = 11;
+
+    private static readonly string[] Names =
+    [
+        .. Secrets.Names, Enrollment.FileName, Configuration.FileName, AdoptedMember.FileName,
+        CopiedConfiguration.BeforeName, CopiedConfiguration.JoinedName,
+        .. RotatingHost.Names,
+        PgBackRest.DirectoryName, StateCopy.FileName, "raft", "setup.json",
+    ];
+
+    private readonly LocalServer _server;
+    private readonly FileStream _file;
+
+    public SetupLock(LocalServer server)
+    {
+        _server = server;
+        Files.CreateDirectory(server.Home);
+        _file = TryLock($"{server.Home}/lock") ?? throw new CommandException(
+            ExitCode.Refused, "another pgraft is setting this server up", "Wait for its end.");
+    }
+
+    /// <summary>Returns null if another process has locked the file.</summary>
+    public static FileStream? TryLock(string path)
+    {
+        try
+        {
+            return new(path, new FileStreamOptions
+            {
+                Mode = FileMode.OpenOrCreate,
+                Access = FileAccess.Write,
+                Share = FileShare.None,
+                UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+            });
+        }
+        catch (IOException e) when (e.HResult == WouldBlock)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Checks the directory of a new member, which must neither inherit another's votes
+    /// nor lose its own.</summary>
+    public static void RequireFit(LocalServer server)
+    {
+        static bool IsInContainer(string path) =>
+            new DriveInfo(Files.NearestExisting(path)).DriveFormat is "overlay" or "overlayfs";
+
+        (string Problem, string Hint)? unfit =
+            Encoding.UTF8.GetByteCount($"{server.RaftDirectory}/pgraft.sock") > LongestSocketPath
+                ? ("is too long a path for the member's socket", "Use a shorter data directory.")
+            : IsInContainer(server.Home) && !IsInContainer(server.Data)
+                ? ("is not on a volume, so the member would forget its votes",
+                    "Mount a volume there, or use a data directory below the top of its volume.")
+            : Directory.Exists(server.RaftDirectory) && !File.Exists(Journal.PathOf(server))
+                ? ("has the files of an earlier member", "If that was removed, delete them.")
+            : null;
+        if (unfit is var (problem, hint))
+        {
+            throw new CommandException(ExitCode.Refused, $"\"{server.Home}\" {problem}", hint);
+        }
+    }
+
+    /// <summary>Deletes what the program and the member have put there, the journal last.</summary>
+    public static void Clear(LocalServer server)
+    {
+        Array.ForEach(Names, name => Files.Delete($"{server.Home}/{name}"));
+        Libc.SyncDirectory(server.Home);
+    }
+
+    /// <summary>Moves those files aside instead, and returns where they are. Another cluster may
+    /// still need the votes.</summary>
+    public static string SetAside(LocalServer server)
+    {
+        string aside = $"{server.Home}/old.{DateTime.UtcNow:yyyyMMdd-HHmmss}";
+        Files.CreateDirectory(aside);
+        foreach (string name in Names.Where(name => Path.Exists($"{server.Home}/{name}")))
+        {
+            Files.Rename($"{server.Home}/{name}", $"{aside}/{name}");
+        }
+
+        return aside;
+    }
+
+    public void Dispose()
+    {
+        if (Files.List(_server.Home) is [_] && !Files.IsMountPoint(_server.Home)
+            && new FileInfo(_server.Home).LinkTarget is null)
+        {
+            Files.Delete(_server.Home);
+        }
+
+        _file.Dispose();
+    }
+}

@@ -1,0 +1,137 @@
+// The HTTP port of "pgraft run": /liveness and /readiness for whatever runs the container, and
+// /volume for the container that may begin a cluster. The worker's port cannot serve for these,
+// because there is no worker before a join, or during a rewind or a copy.
+// Threading: the thread pool; any thread sets what is answered. Failure: a request that is slow or
+// malformed only ends its connection, and a host that gives no valid answer has said nothing.
+using System.Net.Sockets;
+using System.Text;
+using System.Text.Json;
+
+namespace PgRaft.Cli.Services;
+
+internal sealed class Probes(int port)
+{
+    private const int MostBytes = 4096;
+    private const string EndOfHead = "\r\n\r\n";
+
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(2);
+
+    private volatile string? _whyNotReady = "it is starting";
+    private volatile Statement? _statement;
+
+    /// <summary>Why the container is not ready, or null if it is.</summary>
+    public string? WhyNotReady
+    {
+        get => _whyNotReady;
+        set => _whyNotReady = value;
+    }
+
+    /// <summary>What /volume answers, or null if the volume was not looked at yet.</summary>
+    public Statement? Statement
+    {
+        get => _statement;
+        set => _statement = value;
+    }
+
+    /// <summary>Opens the port. A failure is only a warning, because a member can run without
+    /// it.</summary>
+    public void Listen(Output output)
+    {
+        try
+        {
+            var listener = TcpListener.Create(port);
+            listener.Start();
+            _ = AcceptAsync(listener);
+        }
+        catch (SocketException e)
+        {
+            output.Step(
+                "Warning", $"port {port} answers no probes: {e.Message}. Set PGRAFT_PROBE_PORT");
+        }
+    }
+
+    /// <summary>Asks all hosts at the same time for their statements. This is one round
+    /// (Decision.cs).</summary>
+    public Statement[] Ask(IEnumerable<string> hosts) =>
+        [.. Task.WhenAll(hosts.Select(AskAsync)).Result.OfType<Statement>()];
+
+    private static async Task<string> ReadAsync(Stream stream, string end, CancellationToken limit)
+    {
+        byte[] bytes = new byte[MostBytes];
+        string text = "";
+        for (int length = 0, more = 1;
+            more > 0 && length < MostBytes && !text.Contains(end, StringComparison.Ordinal);)
+        {
+            more = await stream.ReadAsync(bytes.AsMemory(length), limit);
+            text = Encoding.UTF8.GetString(bytes, 0, length += more);
+        }
+
+        return text;
+    }
+
+    private async Task<Statement?> AskAsync(string host)
+    {
+        using var limit = new CancellationTokenSource(Limit);
+        using var client = new TcpClient();
+        try
+        {
+            await client.ConnectAsync(host, port, limit.Token);
+            var stream = client.GetStream();
+            await stream.WriteAsync(
+                Encoding.ASCII.GetBytes($"GET /volume HTTP/1.0{EndOfHead}"), limit.Token);
+            string answer = await ReadAsync(stream, "}\n", limit.Token);
+            return JsonSerializer.Deserialize(
+                answer.Split(EndOfHead)[^1], WishJson.Default.Statement);
+        }
+        catch (Exception e) when (e
+            is SocketException or IOException or OperationCanceledException or JsonException)
+        {
+            return null;
+        }
+    }
+
+    private async Task AcceptAsync(TcpListener listener)
+    {
+        while (true)
+        {
+            try
+            {
+                _ = AnswerAsync(await listener.AcceptTcpClientAsync());
+            }
+            catch (SocketException)
+            {
+                // There may be no file descriptor until other requests have timed out.
+                await Task.Delay(Limit);
+            }
+        }
+    }
+
+    private async Task AnswerAsync(TcpClient client)
+    {
+        using var limit = new CancellationTokenSource(Limit);
+        using var owned = client;
+        try
+        {
+            var stream = client.GetStream();
+            string request = await ReadAsync(stream, EndOfHead, limit.Token);
+            var (status, body) = AnswerTo(request.Split(' ', '?').ElementAtOrDefault(1));
+            await stream.WriteAsync(
+                Encoding.UTF8.GetBytes($"HTTP/1.0 {status}{EndOfHead}{body}\n"), limit.Token);
+        }
+        catch (Exception e) when (e is IOException or OperationCanceledException)
+        {
+            // The client is gone, or too slow.
+        }
+    }
+
+    private (string Status, string Body) AnswerTo(string? path) => path switch
+    {
+        "/liveness" => ("200 OK", "it runs"),
+        "/readiness" => WhyNotReady is { } reason
+            ? ("503 Service Unavailable", reason)
+            : ("200 OK", "it is ready"),
+        "/volume" when Statement is { } statement =>
+            ("200 OK", JsonSerializer.Serialize(statement, WishJson.Default.Statement)),
+        _ => ("404 Not Found", "not found"),
+    };
+}

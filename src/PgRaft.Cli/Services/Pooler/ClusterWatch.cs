@@ -1,0 +1,204 @@
+// What the pooler knows of the cluster, from a session on each server: where clients are to go,
+// whether they are to wait, and which servers are lost. The file "servers" keeps the servers'
+// addresses for the pooler's next start.
+//
+// Threading: the servers' threads call Take and Wake, and read the properties. Everything else
+// belongs to the main thread. Failure: IOException if the file cannot be written.
+using System.Net;
+using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli.Services;
+
+/// <summary>If no standby is healthy, <paramref name="Standby"/> is the primary too.</summary>
+internal sealed record Route(Target Primary, Target Standby, PoolerLogins Logins);
+
+internal sealed class ClusterWatch(PoolerSettings settings, string home, Action wake)
+{
+    public const string FileName = "servers";
+
+    // A primary that takes longer to answer may be lost, so the others are asked more often.
+    private const int LateMs = 250;
+    private const int LostMs = 3000;
+
+    // How long clients wait for a silent server that was replaced, and for one that was not.
+    private const int ReplacedMs = 500;
+    private const int GiveUpMs = 15_000;
+
+    // No server answers during a major upgrade, so that announces a longer change. This bounds it
+    // if the server's clock is ahead.
+    private const int AnnouncedMs = 65_000;
+
+    // Clients of standbys wait for the successor too, so not for long.
+    private const int VacancyMs = 1000;
+
+    private readonly Dictionary<Endpoint, ServerWatch> _watches = [];
+    private Dictionary<int, Endpoint> _servers = ReadServers(home);
+    private volatile Listed[]? _listed;
+    private volatile PoolerLogins? _logins;
+    private volatile string _state = "starting";
+    private volatile bool _isHurried;
+    private volatile bool _isLost;
+    private long _wellMs = Environment.TickCount64;
+    private long? _deposedMs;
+
+    public Route? Route { get; private set; }
+
+    /// <summary>The planned change for which clients must wait, or null if there is none.</summary>
+    public long? Change { get; private set; }
+
+    /// <summary>The primary is silent, and its epoch has just ended. No session on it survives
+    /// that, and a successor is about to be promoted.</summary>
+    public bool IsVacant { get; private set; }
+
+    public PoolerLogins? Logins => _logins;
+
+    /// <summary>The primary may change at any moment.</summary>
+    public bool IsHurried => _isHurried;
+
+    /// <summary>No primary has answered for a while. The primary may be a server that is not
+    /// listed.</summary>
+    public bool IsLost => _isLost;
+
+    /// <summary>The state that the pooler reports to the servers, which pgraft.poolers
+    /// shows.</summary>
+    public string State => _state;
+
+    public Endpoint? Unverifiable => _watches.Values.FirstOrDefault(w => !w.IsVerifiable)?.Server;
+
+    public bool HasLostServer => _watches.Values.Any(IsGivenUp);
+
+    public static Dictionary<int, Endpoint> ReadServers(string home) =>
+        ClusterAccess.ParseServerList(Files.Read($"{home}/{FileName}"));
+
+    /// <summary>Writes the file "servers" from rows of pgraft.cluster.</summary>
+    public static void WriteServers(string home, JsonArray rows) =>
+        WriteServers(home, Merge([.. rows.Select(Listed.Of)], ReadServers(home)));
+
+    public void Wake() => wake();
+
+    public void Take(JsonNode answer)
+    {
+        if (answer["servers"] is JsonArray rows)
+        {
+            _listed = [.. rows.Select(Listed.Of)];
+        }
+
+        if (answer["logins"] is { } logins)
+        {
+            _logins = PoolerLogins.Of((string)answer["digest"]!, logins);
+        }
+
+        if ((bool)answer["is_primary"]!)
+        {
+            wake();
+        }
+    }
+
+    public void Tell(string state)
+    {
+        if (state != _state)
+        {
+            _state = state;
+            WakeServers();
+        }
+    }
+
+    public bool IsLostAt(IPEndPoint place) =>
+        _watches.Values.Any(watch => watch.IsAt(place) && IsGivenUp(watch));
+
+    /// <summary>Updates the route and the flags from what the servers' threads have
+    /// learnt.</summary>
+    public void Update()
+    {
+        KeepWatches();
+        long nowMs = Environment.TickCount64;
+        var claim = _watches.Values.Select(watch => watch.Claim).MaxBy(c => c?.AskedMs);
+        bool isAnnounced = claim?.Change > DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        Change = nowMs - claim?.AskedMs < (isAnnounced ? AnnouncedMs : GiveUpMs)
+            ? claim!.Change
+            : null;
+        if (claim is not null && _logins is { } logins)
+        {
+            Route = new(claim.Target, ChooseStandby() ?? claim.Target, logins);
+        }
+
+        bool isDeposed = claim is not null && _watches[claim.Target.Server].SilentMs > ReplacedMs
+            && _watches.Values.Any(watch => watch.Epoch > claim.Epoch);
+        _deposedMs = isDeposed ? _deposedMs ?? nowMs : null;
+        IsVacant = nowMs - _deposedMs < VacancyMs;
+
+        bool isWell = claim is not null
+            && _watches[claim.Target.Server] is
+            { IsConnected: true, Standby: null, SilentMs: < LateMs };
+        _wellMs = isWell ? nowMs : _wellMs;
+        _isLost = nowMs - _wellMs > LostMs;
+        bool wasHurried = _isHurried;
+        _isHurried = (!isWell || Change is not null) && nowMs - _wellMs < GiveUpMs;
+        if (_isHurried && !wasHurried)
+        {
+            WakeServers();
+        }
+    }
+
+    // A server that is silent has no address in the rows, and keeps the one that it had.
+    private static Dictionary<int, Endpoint> Merge(Listed[] rows, Dictionary<int, Endpoint> old) =>
+        rows.Where(row => row.Role != "witness")
+            .Select(row => (row.NodeId, Server: row.Server ?? old.GetValueOrDefault(row.NodeId)))
+            .Where(row => row.Server is not null)
+            .ToDictionary(row => row.NodeId, row => row.Server!);
+
+    private static void WriteServers(string home, Dictionary<int, Endpoint> servers) => Files.Write(
+        $"{home}/{FileName}",
+        string.Concat(servers.Select(s => $"{s.Key} {s.Value.Host}:{s.Value.Port}\n")));
+
+    private void WakeServers() => _watches.Values.ToList().ForEach(watch => watch.Wake());
+
+    private void KeepWatches()
+    {
+        if (_listed is { } rows && Merge(rows, _servers) is { Count: > 0 } servers
+            && !servers.SequenceEqual(_servers))
+        {
+            WriteServers(home, _servers = servers);
+        }
+
+        foreach (var server in _servers.Values.Where(server => !_watches.ContainsKey(server)))
+        {
+            (_watches[server] = new ServerWatch(server, settings, this)).Start();
+        }
+
+        foreach (var (server, watch) in _watches)
+        {
+            if (!_servers.ContainsValue(server) && server != Route?.Primary.Server)
+            {
+                watch.End();
+                _watches.Remove(server);
+            }
+        }
+    }
+
+    // Prefers read replicas. Each pooler picks one at random, and keeps it while it is healthy.
+    private Target? ChooseStandby() => (
+        from row in _listed ?? []
+        where row is { Role: "standby" or "replica", IsWell: true, Server: not null }
+        let watch = _watches.GetValueOrDefault(row.Server!)
+        where watch is { SilentMs: < LostMs, IsVerifiable: true }
+        let standby = watch!.Standby
+        where standby is not null
+        orderby row.Role != "replica", row.Server != Route?.Standby.Server, Random.Shared.Next()
+        select standby).FirstOrDefault();
+
+    private bool IsGivenUp(ServerWatch watch) =>
+        watch.Server == Route?.Primary.Server || watch.Server == Route?.Standby.Server
+            ? watch is { IsConnected: false, SilentMs: > GiveUpMs }
+                || (IsVacant && watch.Server == Route.Primary.Server)
+            : watch.SilentMs > ReplacedMs && (watch.Standby is null || watch.SilentMs > LostMs);
+
+    private sealed record Listed(int NodeId, Endpoint? Server, string? Role, bool IsWell)
+    {
+        public static Listed Of(JsonNode? row) => new(
+            (int)row!["node_id"]!, Endpoint.OfMember((string?)row["address"]), (string?)row["role"],
+            (bool?)row["is_well"] == true);
+    }
+}
