@@ -18,8 +18,9 @@ readonly MAX_MEDIAN_LINES=15
 readonly MAX_FILE_LINES=500
 readonly MAX_LINE_COLUMNS=100
 
-readonly CHECKS=(layering shim_layering banned durable_files versions function_length median_length file_length line_length
-    test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations test_lists analyzers format)
+readonly CHECKS=(layering shim_layering program_layering banned durable_files versions function_length median_length
+    file_length line_length test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations
+    test_lists analyzers format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
 # directories (after --).
@@ -87,6 +88,33 @@ check_shim_layering()
     done
     no_match '^extern .*pgraft_' $(sources '*.c' -- shim) || bad=1
     return "$bad"
+}
+
+# A folder of the program uses only those before it here.  Each folder is a namespace, so the compiler
+# finds a type of another one only through a using or a qualified name.  The files at the top are
+# visible without either, so their names are looked for.
+check_program_layering()
+{
+    local folder above top=src/PgRaft.Cli bad=0
+    local -a files rest=(Base Host Member Client Data Steps Jobs Commands Services)
+    sources '*.cs' -- "$top"/*/ | grep -vE "^$top/($(IFS='|' && echo "${rest[*]}"))/" |
+        sed 's/$/: its folder is no layer/' | grep . && bad=1
+    for folder in "${rest[@]}"; do
+        rest=("${rest[@]:1}")
+        mapfile -t files < <(sources '*.cs' -- "$top/$folder")
+        grep -Lx "namespace PgRaft.Cli.$folder;" "${files[@]}" | sed 's/$/: wrong namespace/' | grep . && bad=1
+        for above in "${rest[@]}"; do
+            no_match "Cli\\.$above\\b|[^.A-Za-z]$above\\.($(types_in $(sources '*.cs' -- "$top/$above")))\\b" "${files[@]}" || bad=1
+        done
+        no_match "[^.A-Za-z]($(types_in "$top"/*.cs))\\.[A-Z]" "${files[@]}" || bad=1
+    done
+    return "$bad"
+}
+
+# The types that these files declare, as alternatives of a pattern.
+types_in()
+{
+    sed -nE 's/^internal .*(class|record|struct|enum|interface) ([A-Z]\w*).*/\2/p' "$@" | paste -sd '|'
 }
 
 # What the product code must not call.  A Task.Delay needs a comment on its line

@@ -3,6 +3,7 @@
 // Threading: one thread, because it changes its user (Host/Owner.cs). Failure: see ExitCode.
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli;
@@ -11,7 +12,7 @@ internal static class Program
 {
     private static int Main(string[] arguments)
     {
-        if (arguments is [ServerVerb.Name, ..])
+        if (arguments is [TaskSettings.Verb, ..])
         {
             return (int)ServerVerb.Run();
         }

@@ -14,8 +14,6 @@ namespace PgRaft.Cli;
 
 internal static class ServerVerb
 {
-    public const string Name = "for-server";
-
     private const int StandardOutput = 1;
 
     public static ExitCode Run()

@@ -270,7 +270,7 @@ internal sealed partial class Verbs(Output output)
         }
 
         var server = ServerFinder.FindOrCreate(
-            directory, () => Enrollment.Fetch(contact, token.Value).Major, output);
+            directory, () => TokenLogin.Fetch(contact, token.Value).Major, output);
         return Join.Run(options, server, output, contact, () => token.Value);
     }
 

@@ -2,6 +2,7 @@
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 

@@ -1,7 +1,6 @@
 // The user's configuration files, and the program's own.
 using System.Text.Json;
 using PgRaft.Cli.Client;
-using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Consensus.Storage;

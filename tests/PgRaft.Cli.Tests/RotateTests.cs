@@ -24,7 +24,7 @@ public sealed class RotateTests : BackupTest
         await sites[0].AwaitHealthyAsync();
         var (login, token) = (LoginOf(removed), JoinToken.Parse($"{invitation["token"]}"));
         using var session = login.Open(ServerOf(sites[0]), Session.Patient);
-        using var ofToken = Enrollment.LogIn(ServerOf(sites[0]), token);
+        using var ofToken = TokenLogin.LogIn(ServerOf(sites[0]), token);
         ofToken.Execute("""
             BEGIN READ WRITE; CREATE TEMP TABLE keeps_the_role (); COMMIT;
             BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT
@@ -46,7 +46,7 @@ public sealed class RotateTests : BackupTest
         {
             Assert.Equal("28P01", Assert.Throws<CommandException>(
                 () => login.Open(ServerOf(site), Session.Patient)).SqlState);
-            Assert.Throws<CommandException>(() => Enrollment.Fetch(ServerOf(site), token));
+            Assert.Throws<CommandException>(() => TokenLogin.Fetch(ServerOf(site), token));
             Assert.False(await AdmitsAsync(site, removed));
             Assert.True(await AdmitsAsync(site, sites[0]));
             AssertRotated(site, sites[0], removed);
@@ -78,7 +78,7 @@ public sealed class RotateTests : BackupTest
         await first.AwaitAsync(5, obstacles[1], "rotate", "--timeout", "1s");
 
         Assert.Contains("are being replaced", Assert.Throws<CommandException>(
-            () => Enrollment.FetchAny(ServerOf(first), token)).Message);
+            () => TokenLogin.FetchAny(ServerOf(first), token)).Message);
         await first.ExpectAsync(6, "a rotation has not finished", "check");
         Assert.Contains("only a member may", await first.TrySqlAsync(
             "CREATE ROLE a IN ROLE pgraft_admin; SET SESSION AUTHORIZATION a; "
@@ -126,7 +126,7 @@ public sealed class RotateTests : BackupTest
             .Select(home => File.ReadAllText($"{home}/secret")).Distinct());
         var token = JoinToken.Parse($"{invitation["token"]}");
         Assert.Contains("cannot tell whether the token", Assert.Throws<CommandException>(
-            () => Enrollment.Fetch(ServerOf(delayed), token)).Message);
+            () => TokenLogin.Fetch(ServerOf(delayed), token)).Message);
         await first.AwaitAsync(0, "Node 2 is the primary", "switchover");
         await InsertAsync(second, 2);
     }

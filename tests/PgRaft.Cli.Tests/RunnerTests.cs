@@ -75,7 +75,7 @@ public sealed class RunnerTests : IDisposable
         {
             Write(verb, stage);
 
-            var runner = new Runner(Operation.Of(Journal.Read(Server)!, Options, new(false)));
+            var runner = new Runner(OperationTable.Of(Journal.Read(Server)!, Options, new(false)));
 
             Assert.Equal((stage, early.Contains(stage)), (stage, runner.CanUndo));
         }

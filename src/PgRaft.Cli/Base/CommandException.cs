@@ -4,7 +4,6 @@ using System.ComponentModel;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using Npgsql;
-using PgRaft.Cli.Host;
 using PgRaft.Core;
 
 namespace PgRaft.Cli.Base;
@@ -12,6 +11,9 @@ namespace PgRaft.Cli.Base;
 internal sealed class CommandException(
     ExitCode code, string message, string? hint = null, string? detail = null) : Exception(message)
 {
+    // EACCES of Linux.
+    public const int AccessDenied = 13;
+
     public ExitCode Code => code;
 
     public string? Hint => hint;
@@ -33,7 +35,7 @@ internal sealed class CommandException(
         NpgsqlException => new(
             ExitCode.Unfinished, "the server did not answer, and the outcome is unknown",
             "Look at \"pgraft status\".", error.GetBaseException().Message),
-        UnauthorizedAccessException or IOException { HResult: Libc.AccessDenied } => new(
+        UnauthorizedAccessException or IOException { HResult: AccessDenied } => new(
             ExitCode.Failed, error.Message,
             "Run pgraft as root or as the server's user, who needs that access in both cases."),
         IOException or Win32Exception or SocketException or CryptographicException =>

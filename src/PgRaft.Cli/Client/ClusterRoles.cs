@@ -1,23 +1,19 @@
 // The roles of members and of tokens, with their rights and their lines in pg_hba.conf.
 // Threading: one thread. Failure: CommandException; each change is one transaction.
 using PgRaft.Cli.Member;
-using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Client;
 
 internal static class ClusterRoles
 {
-    private const string Role = ReplicationLogin.Role;
+    /// <summary>An SQL expression that revokes all tokens. Otherwise those that were revoked after
+    /// the data was saved would be valid again.</summary>
+    public const string EndTokens = """
+        (SELECT count(pgraft.revoke_token(substring(rolname FROM '^pgraft_token_(.*)')))
+        FROM pg_roles WHERE starts_with(rolname, 'pgraft_token_'))
+        """;
 
-    public static string[] RulesFor(string[] networks) =>
-    [
-        .. networks.DefaultIfEmpty("all").SelectMany(network => (string[])
-        [
-            $"hostssl replication,postgres {Role} {network} scram-sha-256",
-            $"hostssl postgres +pgraft_join {network} scram-sha-256",
-        ]),
-        $"host all,replication {Role},+pgraft_join all reject",
-    ];
+    private const string Role = ReplicationLogin.Role;
 
     /// <summary>Whether a rule of pg_hba.conf is about these roles.</summary>
     public static bool IsOwnRule(string rule) =>
@@ -44,7 +40,7 @@ internal static class ClusterRoles
     {
         Install(session, login, updates ? "ALTER EXTENSION pgraft UPDATE" : "");
         session.AllowWrites();
-        session.Value(Generation.EndTokens);
+        session.Value(EndTokens);
     }
 
     /// <summary>Drops pgraft's roles. The extension stays, because the user may have had it

@@ -9,7 +9,6 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Client;
 
@@ -91,7 +90,7 @@ internal sealed class Session : IDisposable
             new(socket, seconds, new() { Username = user, Database = database });
 
         string name = Environment.GetEnvironmentVariable("PGUSER")
-            ?? Variables.FindSuperuser()
+            ?? FindSuperuser()
             ?? (Environment.UserName is [_, ..] own ? own : "postgres");
         try
         {
@@ -103,6 +102,16 @@ internal sealed class Session : IDisposable
             return As("postgres");
         }
     }
+
+    /// <summary>Returns the superuser that PostgreSQL's official image was told to create. Outside
+    /// that image it returns null, because POSTGRES_USER is then usually an
+    /// application's.</summary>
+    public static string? FindSuperuser() =>
+        Environment.GetEnvironmentVariable("PG_MAJOR") is null ? null
+        : Environment.GetEnvironmentVariable("POSTGRES_USER") is [_, ..] name ? name
+        : Environment.GetEnvironmentVariable("POSTGRES_USER_FILE") is [_, ..] file
+            ? File.ReadAllText(file).TrimEnd('\n')
+        : null;
 
     public static Session Open(Endpoint server, string user, string password, int seconds) =>
         new(server, seconds, LoginOf(user, password, options: null));

@@ -28,7 +28,6 @@ internal static class Libc
     public const int CreateNew = 0xc0;
     public const int CloseOnExec = 0x80000;
     public const int NoEntry = 2;
-    public const int AccessDenied = 13;
     public const int AlreadyThere = 17;
     public const int NoDirectory = 20;
     public const int PathBytes = 4096;

@@ -8,6 +8,8 @@ namespace PgRaft.Cli.Host;
 /// <param name="Config">The directory of postgresql.conf.</param>
 internal sealed record LocalServer(string Data, string Config)
 {
+    public const string RaftName = "raft";
+
     /// <summary>A name such as 15/main, or null if Debian's tools do not know the server.</summary>
     public string? DebianName { get; init; }
 
@@ -19,7 +21,7 @@ internal sealed record LocalServer(string Data, string Config)
     public string Home => HasNoServer ? Data : $"{Data}.pgraft";
 
     /// <summary>The value of pgraft.data_dir.</summary>
-    public string RaftDirectory => $"{Home}/raft";
+    public string RaftDirectory => $"{Home}/{RaftName}";
 
     public string PasswordFile => $"{Home}/pgpass";
 

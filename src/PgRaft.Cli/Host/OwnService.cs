@@ -3,8 +3,6 @@
 // detached process.
 // Threading: one thread. Failure: CommandException.
 using System.Text;
-using PgRaft.Cli.Member;
-using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Host;
 
@@ -81,7 +79,7 @@ internal sealed class OwnService(string verb, params string[] users)
 
     public bool IsRunning(LocalServer own)
     {
-        using var file = SetupLock.TryLock(PidFile(own));
+        using var file = FileLock.TryTake(PidFile(own));
         return file is null;
     }
 
@@ -94,7 +92,7 @@ internal sealed class OwnService(string verb, params string[] users)
         }
 
         Environment.CurrentDirectory = own.Home;
-        var pid = SetupLock.TryLock(PidFile(own))
+        var pid = FileLock.TryTake(PidFile(own))
             ?? throw new CommandException(ExitCode.Refused, $"this {verb} runs already");
         pid.SetLength(0);
         pid.Write(Encoding.ASCII.GetBytes($"{Environment.ProcessId}\n"));
@@ -128,7 +126,7 @@ internal sealed class OwnService(string verb, params string[] users)
     /// <summary>Starts the service, and returns where its log is.</summary>
     public string Start(LocalServer own, int port, Output output)
     {
-        if (Service.AskToStart(own))
+        if (RunSocket.AskToStart(own))
         {
             return "the container's log";
         }

@@ -2,7 +2,6 @@
 // "pgraft run", or pg_ctl.
 // Threading: blocks the caller. Failure: CommandException with the end of the server's log.
 using System.Text;
-using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Host;
 
@@ -21,7 +20,7 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
             Stop();
         }
 
-        if (server.Postmaster is null && !Service.AskToStart(server))
+        if (server.Postmaster is null && !RunSocket.AskToStart(server))
         {
             var words = launch.Options.Select(o => $"'{o.Replace("'", @"'\''")}'");
             Check("start", Run(
@@ -101,7 +100,7 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
         {
             output.Step("Warning", $"this server will not start after a reboot: {remedy}");
         }
-        else if (!Systemd.IsRunning && !Files.Exists(Service.PathOf(server)))
+        else if (!Systemd.IsRunning && !Files.Exists(RunSocket.PathOf(server)))
         {
             output.Step("Reboot", "there is no systemd; something else has to start this server");
         }

@@ -129,7 +129,7 @@ internal static partial class ServerFinder
                 .Select(line => line.Groups[1].Value.Replace("''", "'"))
                 .LastOrDefault();
         }
-        catch (IOException e) when (e.HResult == Libc.AccessDenied)
+        catch (IOException e) when (e.HResult == CommandException.AccessDenied)
         {
             // The cluster belongs to another user.
             return null;

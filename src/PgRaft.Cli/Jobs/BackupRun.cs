@@ -4,7 +4,6 @@
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Jobs;
 
@@ -135,7 +134,7 @@ internal sealed class BackupRun(LocalServer server)
     {
         string directory = PgBackRest.DirectoryOf(server);
         Files.CreateDirectory(directory);
-        return SetupLock.TryLock($"{directory}/backup.lock");
+        return FileLock.TryTake($"{directory}/backup.lock");
     }
 
     // A server that is no longer the primary cannot record the failure. The new primary then finds

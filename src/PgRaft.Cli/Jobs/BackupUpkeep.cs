@@ -45,7 +45,8 @@ internal sealed class BackupUpkeep(LocalServer server)
             {
                 Process.Start(
                     Environment.ProcessPath!,
-                    [ServerVerb.Name, "1", BackUpTask, $"data_directory={server.Data}"]).Dispose();
+                    [TaskSettings.Verb, "1", BackUpTask, $"data_directory={server.Data}"])
+                    .Dispose();
             }
 
             ServerLog.Try(() => LaterState.Keep(server, local));

@@ -18,15 +18,7 @@ internal sealed class RotatingHost(LocalServer host, Output output)
 {
     public const string Task = "rotate";
 
-    private const string DirectoryName = "rotation";
     private const int Hangup = 1;
-
-    /// <summary>What a rotation puts into a member's directory.</summary>
-    public static readonly string[] Names =
-    [
-        DirectoryName, Secrets.Secret + SecretSuffix.Old, Secrets.Secret + SecretSuffix.New,
-        Secrets.Secret + SecretSuffix.Reload,
-    ];
 
     private static readonly TimeSpan ReloadLimit = TimeSpan.FromSeconds(30);
 
@@ -37,7 +29,7 @@ internal sealed class RotatingHost(LocalServer host, Output output)
 
     public string Secret => Files.Read(SecretFile);
 
-    private string Directory => $"{host.Home}/{DirectoryName}";
+    private string Directory => $"{host.Home}/{MemberFiles.Rotation}";
 
     private string RecordFile => $"{Directory}/secrets.json";
 
@@ -263,7 +255,7 @@ internal sealed class RotatingHost(LocalServer host, Output output)
     private FileStream Lock()
     {
         Files.CreateDirectory(Directory);
-        return Wait.Get(output, 2 * ReloadLimit, () => SetupLock.TryLock($"{Directory}/lock")
+        return Wait.Get(output, 2 * ReloadLimit, () => FileLock.TryTake($"{Directory}/lock")
             ?? throw new CommandException(ExitCode.Unavailable, "another request is at work"));
     }
 }

@@ -12,10 +12,8 @@ namespace PgRaft.Cli.Jobs;
 
 internal sealed class StateCopy(LocalServer server)
 {
-    public const string FileName = "state";
-
     /// <summary>The file with the copy, as pgraft_restore() reads it.</summary>
-    public string Path => $"{server.Home}/{FileName}";
+    public string Path => $"{server.Home}/{MemberFiles.StateCopy}";
 
     /// <summary>When the copy was last known to be current, or null if there is no copy.</summary>
     public DateTimeOffset? CurrentAt =>

@@ -11,15 +11,9 @@ namespace PgRaft.Cli.Member;
 
 internal sealed class CopiedConfiguration(LocalServer server, Configuration configuration)
 {
-    /// <summary>In the member's directory: this host's files as they were.</summary>
-    public const string BeforeName = "before-join";
+    private string Before => $"{server.Home}/{MemberFiles.BeforeJoin}";
 
-    /// <summary>In the member's directory: postgresql.conf as the join has left it.</summary>
-    public const string JoinedName = "postgresql.conf";
-
-    private string Before => $"{server.Home}/{BeforeName}";
-
-    private string Joined => $"{server.Home}/{JoinedName}";
+    private string Joined => $"{server.Home}/{MemberFiles.Joined}";
 
     private bool HasOwnFiles => server.Config != server.Data;
 
@@ -59,7 +53,7 @@ internal sealed class CopiedConfiguration(LocalServer server, Configuration conf
     /// may have newer changes.</summary>
     public void TakeBack()
     {
-        if (Files.Exists(Before) && Files.Exists($"{server.Home}/{Enrollment.FileName}"))
+        if (Files.Exists(Before) && Files.Exists($"{server.Home}/{MemberFiles.Enrollment}"))
         {
             Array.ForEach(Changed, file => Copy($"{Before}/{file.Name}", file.Path));
         }

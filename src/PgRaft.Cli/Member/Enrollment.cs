@@ -4,8 +4,6 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Npgsql;
-using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Core.Failover;
 
@@ -15,8 +13,6 @@ internal sealed record Enrollment(
     string Cluster, string SystemId, int Major, string Secret, string Passfile, string Authority,
     string? AuthorityKey, byte[] Hba, Dictionary<string, string> Settings)
 {
-    public const string FileName = "enrollment.json";
-
     // These values apply unless the member has others. The configuration of a replaced database may
     // have left values with which commits or the archive would be lost.
     private static readonly Dictionary<string, string> SafeDefaults = new()
@@ -46,27 +42,12 @@ internal sealed record Enrollment(
 
     public static bool IsOfOneHost(string setting) => SettingScopes.IsOfOneHost(setting);
 
-    public static Enrollment Fetch(Endpoint member, JoinToken token) =>
-        FetchAny(member, token) is { Rotation: null } enrollment
-            ? enrollment
-            : throw new CommandException(
-                ExitCode.Refused, "the cluster's secrets are being replaced",
-                "Finish \"pgraft rotate\" first, and join with a new token.");
-
-    public static Enrollment FetchAny(Endpoint member, JoinToken token)
-    {
-        using var session = LogIn(member, token);
-        return Fetch(session);
-    }
-
-    public static Enrollment Fetch(Session session) =>
-        session.Value("pgraft.enroll()").Deserialize(SetupJson.Default.Enrollment)!;
-
     public static Enrollment Read(LocalServer server) => JsonSerializer.Deserialize(
-        File.ReadAllText($"{server.Home}/{FileName}"), SetupJson.Default.Enrollment)!;
+        File.ReadAllText($"{server.Home}/{MemberFiles.Enrollment}"), SetupJson.Default.Enrollment)!;
 
     public void Write(LocalServer server) => Files.Write(
-        $"{server.Home}/{FileName}", JsonSerializer.Serialize(this, SetupJson.Default.Enrollment));
+        $"{server.Home}/{MemberFiles.Enrollment}",
+        JsonSerializer.Serialize(this, SetupJson.Default.Enrollment));
 
     /// <summary>Returns the settings that every server should have.</summary>
     public IEnumerable<KeyValuePair<string, string>> ReadSharedSettings() => Settings
@@ -80,29 +61,4 @@ internal sealed record Enrollment(
 
     /// <summary>The member's rules of pg_hba.conf.</summary>
     public string[] ReadRules() => ConfigText.RulesOf(Encoding.Latin1.GetString(Hba));
-
-    public static Session LogIn(Endpoint member, JoinToken token)
-    {
-        try
-        {
-            return Session.Open(member, token.Role, token.Password, Session.Patient);
-        }
-        catch (CommandException e) when (e.SqlState is PostgresErrorCodes.InvalidPassword
-            or PostgresErrorCodes.InvalidAuthorizationSpecification)
-        {
-            throw new CommandException(
-                ExitCode.Refused, $"{member} does not accept the token from this host",
-                "It has expired, was revoked or is another cluster's: run \"pgraft token\" on a "
-                    + "member. Or pgraft's block in pg_hba.conf there lacks this host's network.",
-                e.Message);
-        }
-        catch (CommandException e) when (e.SqlState is null)
-        {
-            throw new CommandException(
-                ExitCode.Unavailable, $"no server at {member} accepts this token",
-                "Name a member and PostgreSQL's port, as \"pgraft token\" prints them, and check "
-                    + "that the token is valid and that no firewall is in the way.",
-                e.Message);
-        }
-    }
 }

@@ -8,6 +8,9 @@ namespace PgRaft.Cli.Member;
 
 internal sealed partial record JoinToken(string Id, string Password)
 {
+    /// <summary>The id of the token that a container's secret stands for.</summary>
+    public const string SecretId = "00000000";
+
     private const int MostFileCharacters = 64 * 1024;
 
     public string Role => $"pgraft_token_{Id}";

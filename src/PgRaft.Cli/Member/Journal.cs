@@ -6,7 +6,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Member;
 
@@ -23,7 +22,7 @@ internal sealed record Journal(LocalServer Server, Membership Membership, Progre
         {
             return JsonSerializer.Deserialize(text, SetupJson.Default.Membership) is { } membership
                 && JsonSerializer.Deserialize(text, SetupJson.Default.Progress) is { } progress
-                && DataCopy.HasOwnPaths(server, progress)
+                && DataNames.HasOwnPaths(server, progress)
                     ? new(server, membership, progress)
                     : throw new JsonException("It names directories that are not this server's.");
         }
@@ -48,7 +47,14 @@ internal sealed record Journal(LocalServer Server, Membership Membership, Progre
             ? "\"pgraft adopt\" takes over a cluster that was set up by hand."
             : $"Run this on a server's host. For a cluster that was set up by hand, see {page}.");
 
-    public static string PathOf(LocalServer server) => $"{server.Home}/setup.json";
+    public static string PathOf(LocalServer server) => $"{server.Home}/{MemberFiles.Journal}";
+
+    public CommandException IsTooLate() => new(
+        ExitCode.Refused,
+        $"this server is node {Membership.Member.NodeId} of {Membership.Cluster}",
+        Progress.IsDone
+            ? "\"pgraft remove\" takes a member out of its cluster."
+            : $"Run \"pgraft {Progress.Verb}\" again to finish.");
 
     public void Enter(string stage)
     {

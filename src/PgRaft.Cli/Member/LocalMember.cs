@@ -1,7 +1,6 @@
 // What this member is, and the settings that follow from it.
 // Threading: immutable. Failure: CommandException.
 using System.Text.Json.Serialization;
-using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Member;
@@ -93,22 +92,5 @@ internal sealed record LocalMember(
         }
 
         return settings;
-    }
-
-    /// <summary>Returns null once the worker can be added to a cluster.</summary>
-    public static string? WhyNotWaiting(Session own)
-    {
-        string? state = (string?)own.Value("(SELECT worker FROM pgraft.health)");
-        try
-        {
-            // The call is made for its error, which contains the worker's reason.
-            _ = state == "ERROR" ? own.Value($"{own.Schema}.pgraft_get_term()") : null;
-        }
-        catch (CommandException e)
-        {
-            throw e.With(ExitCode.Failed, "");
-        }
-
-        return state is "WAITING" or "RUNNING" ? null : $"pgraft's worker is {state}; see the log";
     }
 }

@@ -1,6 +1,5 @@
 // What this server is in its cluster. Unlike the progress, it outlasts each operation.
 // Threading: one thread. Failure: CommandException.
-using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Member;
@@ -41,7 +40,7 @@ internal sealed record Membership
                 "--allow",
                 options.Networks is []
                     ? null
-                    : string.Join('\n', ClusterRoles.RulesFor(options.Networks)),
+                    : string.Join('\n', ReplicationLogin.RulesFor(options.Networks)),
                 string.Join('\n', Rules)),
         ];
         return choices.FirstOrDefault(c => c.Given?.Equals(c.Begun) == false).Option;

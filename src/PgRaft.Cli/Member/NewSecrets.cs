@@ -4,7 +4,6 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Serialization;
-using PgRaft.Cli.Client;
 
 namespace PgRaft.Cli.Member;
 
@@ -68,7 +67,7 @@ internal sealed record NewSecrets(
 }
 
 /// <summary>What a server answers to pgraft.rotate(). The answer contains no secret.</summary>
-/// <param name="Key">The public key for <see cref="Envelope"/>.</param>
+/// <param name="Key">The public key for Envelope.</param>
 /// <param name="SecretId">The id of the secret that the server requires.</param>
 /// <param name="RotationId">The id of the rotation that the server has not finished, or null if
 /// there is none.</param>

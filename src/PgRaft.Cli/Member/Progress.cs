@@ -2,7 +2,6 @@
 // remember in order to continue or to be undone.
 // Threading: one thread. Failure: none.
 using System.Text.Json.Serialization;
-using PgRaft.Cli.Commands;
 
 namespace PgRaft.Cli.Member;
 

@@ -2,7 +2,6 @@
 // Threading: immutable. Failure: CommandException.
 using System.Security.Cryptography;
 using System.Text;
-using PgRaft.Cli.Client;
 using PgRaft.Server.Database;
 
 namespace PgRaft.Cli.Member;
@@ -24,6 +23,16 @@ internal sealed record ReplicationLogin(string Password)
         .FirstOrDefault(fields => fields is [_, _, _, Role, _]) is { } found
         ? new(found[4].Replace(@"\:", ":").Replace(@"\\", @"\"))
         : null;
+
+    public static string[] RulesFor(string[] networks) =>
+    [
+        .. networks.DefaultIfEmpty("all").SelectMany(network => (string[])
+        [
+            $"hostssl replication,postgres {Role} {network} scram-sha-256",
+            $"hostssl postgres +pgraft_join {network} scram-sha-256",
+        ]),
+        $"host all,replication {Role},+pgraft_join all reject",
+    ];
 
     /// <summary>The parameters with which libpq logs in as this role.</summary>
     public static string ConnInfo(string passwordFile) =>
@@ -49,9 +58,6 @@ internal sealed record ReplicationLogin(string Password)
         verifier?.Split('$', ':') is ["SCRAM-SHA-256", var count, var salt, _, _]
         && int.TryParse(count, out int rounds)
         && VerifierOf(password, rounds, Convert.FromBase64String(salt)) == verifier;
-
-    public Session Open(Endpoint server, int seconds) =>
-        Session.Open(server, Role, Password, seconds);
 
     private static string VerifierOf(string password, int rounds, byte[]? salt = null)
     {

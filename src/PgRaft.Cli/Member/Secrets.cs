@@ -18,9 +18,6 @@ internal sealed class Secrets(LocalServer server)
     public const string Secret = "secret";
     public const string Password = "pgpass";
 
-    public static readonly string[] Names =
-        [Authority, AuthorityKey, Certificate, Key, Secret, Password];
-
     private const int AuthorityYears = 30;
 
     /// <summary>Checks the certificate of a host that joins. The user has to supply one if pgraft

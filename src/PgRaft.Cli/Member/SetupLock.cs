@@ -2,25 +2,13 @@
 // the directory, it is removed again.
 // Threading: between processes; the lock ends with its process. Failure: CommandException.
 using System.Text;
-using PgRaft.Cli.Commands;
-using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Jobs;
 
 namespace PgRaft.Cli.Member;
 
 internal sealed class SetupLock : IDisposable
 {
     private const int LongestSocketPath = 107;
-    private const int WouldBlock = 11;
-
-    private static readonly string[] Names =
-    [
-        .. Secrets.Names, Enrollment.FileName, Configuration.FileName, AdoptedMember.FileName,
-        CopiedConfiguration.BeforeName, CopiedConfiguration.JoinedName,
-        .. RotatingHost.Names,
-        PgBackRest.DirectoryName, StateCopy.FileName, "raft", "setup.json",
-    ];
 
     private readonly LocalServer _server;
     private readonly FileStream _file;
@@ -29,27 +17,9 @@ internal sealed class SetupLock : IDisposable
     {
         _server = server;
         Files.CreateDirectory(server.Home);
-        _file = TryLock($"{server.Home}/lock") ?? throw new CommandException(
-            ExitCode.Refused, "another pgraft is setting this server up", "Wait for its end.");
-    }
-
-    /// <summary>Returns null if another process has locked the file.</summary>
-    public static FileStream? TryLock(string path)
-    {
-        try
-        {
-            return new(path, new FileStreamOptions
-            {
-                Mode = FileMode.OpenOrCreate,
-                Access = FileAccess.Write,
-                Share = FileShare.None,
-                UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
-            });
-        }
-        catch (IOException e) when (e.HResult == WouldBlock)
-        {
-            return null;
-        }
+        _file = FileLock.TryTake($"{server.Home}/{MemberFiles.Lock}")
+            ?? throw new CommandException(
+                ExitCode.Refused, "another pgraft is setting this server up", "Wait for its end.");
     }
 
     /// <summary>Checks the directory of a new member, which must neither inherit another's votes
@@ -77,7 +47,11 @@ internal sealed class SetupLock : IDisposable
     /// <summary>Deletes what the program and the member have put there, the journal last.</summary>
     public static void Clear(LocalServer server)
     {
-        Array.ForEach(Names, name => Files.Delete($"{server.Home}/{name}"));
+        foreach (string name in MemberFiles.OfMembership)
+        {
+            Files.Delete($"{server.Home}/{name}");
+        }
+
         Libc.SyncDirectory(server.Home);
     }
 
@@ -87,7 +61,8 @@ internal sealed class SetupLock : IDisposable
     {
         string aside = $"{server.Home}/old.{DateTime.UtcNow:yyyyMMdd-HHmmss}";
         Files.CreateDirectory(aside);
-        foreach (string name in Names.Where(name => Path.Exists($"{server.Home}/{name}")))
+        foreach (string name in MemberFiles.OfMembership
+            .Where(name => Path.Exists($"{server.Home}/{name}")))
         {
             Files.Rename($"{server.Home}/{name}", $"{aside}/{name}");
         }

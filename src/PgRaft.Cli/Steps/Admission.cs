@@ -22,6 +22,23 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
     // How long a join waits for another change of members, or for another server's trouble to end.
     private static readonly TimeSpan OthersLimit = TimeSpan.FromSeconds(10);
 
+    /// <summary>Returns null once the worker can be added to a cluster.</summary>
+    public static string? WhyNotWaiting(Session own)
+    {
+        string? state = (string?)own.Value("(SELECT worker FROM pgraft.health)");
+        try
+        {
+            // The call is made for its error, which contains the worker's reason.
+            _ = state == "ERROR" ? own.Value($"{own.Schema}.pgraft_get_term()") : null;
+        }
+        catch (CommandException e)
+        {
+            throw e.With(ExitCode.Failed, "");
+        }
+
+        return state is "WAITING" or "RUNNING" ? null : $"pgraft's worker is {state}; see the log";
+    }
+
     /// <summary>Returns the id of the member that has this Raft address, or null if there is
     /// none.</summary>
     public static int? NodeAt(Session session, LocalMember member)
@@ -88,7 +105,7 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
                 """,
                 goal);
             bool streams = (bool)wal["streams"]!;
-            return LocalMember.WhyNotWaiting(own) ?? (streams && (bool)wal["has_all"]! ? null
+            return Admission.WhyNotWaiting(own) ?? (streams && (bool)wal["has_all"]! ? null
                 : $"this server is {wal["behind"]} bytes behind the primary"
                     + (streams ? "" : ", and gets no WAL from it; see its log"));
         });

@@ -10,7 +10,6 @@
 using System.Security.Cryptography;
 using System.Text.RegularExpressions;
 using PgRaft.Cli.Client;
-using PgRaft.Cli.Commands;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
@@ -22,16 +21,6 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
 {
     public const string Copying = "Copying";
     public const string Placing = "Placing";
-    public const string PartialName = "pgraft.partial.";
-
-    /// <summary>PostgreSQL's backups and rewinds skip names with this prefix. A copy has it while
-    /// it is inside the data directory of a running server.</summary>
-    public const string Unsaved = "pgsql_tmp.";
-
-    public const string OldName = ".old.";
-
-    // Nothing can be moved out of a mount point, so there the old data stays within.
-    private const string OldWithin = $"pgraft{OldName}";
 
     // This is above every node id. The copies that a server makes without a command have its node
     // id as their number.
@@ -48,18 +37,10 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
 
     private Places Places => PlacesOf(_server, _progress.CopyNumber);
 
-    /// <summary>Whether the paths in a journal are ones that this class makes. That is checked
-    /// because they get renamed and deleted.</summary>
-    public static bool HasOwnPaths(LocalServer server, Progress progress)
-    {
-        static bool Fits(string? path, string start) => path is null
-            || (path.StartsWith(start, StringComparison.Ordinal)
-                && !path[start.Length..].Contains('/'));
-
-        return Fits(progress.Copy, PartialName)
-            && (Fits(progress.Old?.Aside, server.Data + OldName)
-                || Fits(progress.Old?.Aside, $"{server.Data}/{OldWithin}"));
-    }
+    /// <summary>Whether the data comes from a member, as a backup does that other tools have made
+    /// and restored. Its commits wait for the standbys of that cluster.</summary>
+    public static bool IsOfFormerMember(LocalServer server) =>
+        ConfigText.Filter(Files.Read(server.AutoConf), name => name == "pgraft.role") != "";
 
     /// <summary>Describes the data that would be replaced, or returns null if the data directory is
     /// empty. Refuses data that cannot be moved.</summary>
@@ -76,8 +57,9 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
             throw new CommandException(ExitCode.Refused, obstacle);
         }
 
-        bool wasMember = InitPlan.IsOfFormerMember(server);
-        string aside = server.Data + (Layout.IsMountPoint(server.Data) ? $"/{OldWithin}" : OldName);
+        bool wasMember = IsOfFormerMember(server);
+        string aside = server.Data
+            + (Layout.IsMountPoint(server.Data) ? $"/{DataNames.OldWithin}" : DataNames.OldName);
         return new(
             $"{aside}{DateTime.UtcNow:yyyyMMdd-HHmmss}", installation.SystemId(server.Data),
             !wasMember && new UnusedCluster(installation).WhyUsed(server) is null, wasMember);
@@ -147,7 +129,8 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
             _progress.Copy);
         Discard();
         MakeRoom(primary);
-        _progress.Copy = PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
+        _progress.Copy =
+            DataNames.PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
         _progress.CopyNumber ??= RandomNumberGenerator.GetInt32(LeastCopyNumber, int.MaxValue);
         journal.Save();
         if (command is null)
@@ -252,8 +235,8 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
     string IToolRunner.Run(Tool tool) => installation.Run(tool, ShowProgress);
 
     private static bool Stays(string name) =>
-        name == "lost+found" || name.StartsWith(OldWithin, StringComparison.Ordinal)
-            || name.StartsWith(Unsaved + PartialName, StringComparison.Ordinal);
+        name == "lost+found" || name.StartsWith(DataNames.OldWithin, StringComparison.Ordinal)
+            || name.StartsWith(DataNames.Unsaved + DataNames.PartialName, StringComparison.Ordinal);
 
     private static Places PlacesOf(LocalServer server, int? copyNumber) => new(
         server.Data, $"{copyNumber}", name => name.StartsWith("PG_", StringComparison.Ordinal));

@@ -4,22 +4,46 @@
 // Two generations must never run at once. So the old members are removed, and the new generation
 // gets another secret and another replication password, with which none of them can reach it.
 // Threading: one thread. Failure: CommandException; each step can be repeated.
+using Npgsql;
 using PgRaft.Cli.Client;
-using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Jobs;
 using PgRaft.Cli.Member;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Steps;
 
 internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output output)
 {
-    /// <summary>An SQL expression that revokes all tokens. Otherwise those that were revoked after
-    /// the data was saved would be valid again.</summary>
-    public const string EndTokens = """
-        (SELECT count(pgraft.revoke_token(substring(rolname FROM '^pgraft_token_(.*)')))
-        FROM pg_roles WHERE starts_with(rolname, 'pgraft_token_'))
-        """;
+    /// <summary>Has this server appointed, and returns why it is not the primary yet, or null once
+    /// it is. This accepts any loss of commits, so it is only for the one member of a cluster that
+    /// has begun again.</summary>
+    public static string? WhyNotPrimary(Session local)
+    {
+        try
+        {
+            // The cluster may have been lost in a failover that had just appointed this server.
+            local.Execute($"""
+                SELECT {local.Schema}.pgraft_failover(true) FROM pgraft.failover
+                WHERE primary_id <> current_setting('pgraft.node_id')::integer
+                    OR (SELECT strpos(reason, $1) > 0 FROM pgraft.database)
+                """, LeaderDecision.NoCandidate);
+        }
+        catch (CommandException e) when (e.Code == ExitCode.Refused
+            || e.SqlState == PostgresErrorCodes.SerializationFailure)
+        {
+            // A new leader first corrects its state, and such a change can replace this order.
+            return e.Message;
+        }
+
+        // In "strict" no commit is acknowledged until a standby has joined.
+        return local.IsTrue("""
+            (SELECT mode = 'strict' AND phase = 'running' AND NOT pg_is_in_recovery()
+            FROM pgraft.failover)
+            """)
+            ? null
+            : (string?)local.Value(
+                "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)");
+    }
 
     /// <summary>Removes all other nodes. Silent members are removed first, because the others are
     /// needed for the majority that removes them.</summary>
@@ -42,13 +66,12 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
     public void SetMemberAside(string directory)
     {
         // A boot after an interruption may have started the server, which then made empty votes.
-        if (Files.Exists($"{directory}/raft"))
+        if (Files.Exists($"{directory}/{LocalServer.RaftName}"))
         {
-            Files.Delete($"{server.Home}/raft");
+            Files.Delete(server.RaftDirectory);
         }
 
-        foreach (string name in ((string[])["raft", Secrets.Secret, Secrets.Password])
-            .Concat(RotatingHost.Names)
+        foreach (string name in MemberFiles.With(FileLife.Generation)
             .Where(name => Files.Exists($"{server.Home}/{name}")))
         {
             Files.Rename($"{server.Home}/{name}", $"{directory}/{name}");
@@ -61,7 +84,7 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
     public void Found(string state) => Wait.For(output, stallLimit, () =>
     {
         using var session = Session.OpenLocal(server, Session.Patient);
-        if (LocalMember.WhyNotWaiting(session) is { } reason)
+        if (Admission.WhyNotWaiting(session) is { } reason)
         {
             return reason;
         }
@@ -71,6 +94,6 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
         session.Execute(
             $"SELECT {schema}.pgraft_restore($1) FROM pgraft.health WHERE worker = 'WAITING'",
             state);
-        return Recover.WhyNotPrimary(session);
+        return WhyNotPrimary(session);
     });
 }

@@ -2,7 +2,6 @@
 // up, and gets its vote. The vote comes last, so an abandoned operation never changes the majority.
 // Threading: one thread; other hosts may join at the same time. Failure: CommandException.
 using PgRaft.Cli.Client;
-using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
@@ -87,7 +86,7 @@ internal abstract class NewMember(Journal journal, SetupOptions options, Output 
         using var primary = Cluster.OpenPrimary();
         if (Admission.HasJoined(primary, Journal))
         {
-            throw Undo.IsTooLate(Journal);
+            throw Journal.IsTooLate();
         }
     }
 

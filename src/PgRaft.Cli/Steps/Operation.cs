@@ -1,10 +1,9 @@
 // An operation changes this host in steps, which Runner carries out or takes back. To add one,
-// derive from Operation, and name it in Operation.Of.
+// derive from Operation, and name it in OperationTable.
 //
 // The program can be killed at any moment. So a step's Run and Undo must each work from any state
 // that an interrupted Run or Undo of that same step can leave.
 // Threading: one thread. Failure: CommandException.
-using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
@@ -56,23 +55,6 @@ internal abstract class Operation(Journal journal, SetupOptions options, Output 
     protected ServerControl Control => new(Server, Installation, Membership.Launch);
 
     protected Configuration Configuration => new(Server, Installation, Membership.Launch);
-
-    /// <summary>Returns the operation whose progress is in the journal.</summary>
-    public static Operation Of(Journal journal, SetupOptions options, Output output) =>
-        journal.Progress.Verb switch
-        {
-            Init.Verb => new Init(journal, options, output),
-            Join.Verb => new Join(journal, options, output),
-            Reinit.Verb => new Reinit(journal, options, output),
-            Adopt.Verb => Adopt.Of(journal, options, output),
-            Removal.Verb => new Removal(journal, options, output),
-            Promotion.Verb => new Promotion(journal, options, output),
-            Restore.Verb => new Restore(journal, options, output),
-            UpgradeOperation.Verb => UpgradeOperation.Continue(journal, options, output),
-            var verb => throw new CommandException(
-                ExitCode.Refused, $"this release does not know \"pgraft {verb}\"",
-                "Use the release that has begun it."),
-        };
 
     /// <summary>It is called when all steps are undone, and makes the server a non-member
     /// again.</summary>

@@ -14,41 +14,13 @@ using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
-internal enum FormerRole
-{
-    /// <summary>A primary without pgraft.</summary>
-    Primary,
-
-    /// <summary>A standby without pgraft.</summary>
-    Standby,
-
-    /// <summary>A member of a cluster that was set up by hand.</summary>
-    Member,
-}
-
-/// <summary>What a server was before its adoption.</summary>
-internal sealed record Former(FormerRole Role)
-{
-    /// <summary>A member's pgraft.data_dir.</summary>
-    public string? RaftDirectory { get; init; }
-
-    /// <summary>The member was the primary, and gets that role back at the end.</summary>
-    public bool WasPrimary { get; init; }
-
-    /// <summary>A standby's slot on the primary.</summary>
-    public string? Slot { get; init; }
-
-    /// <summary>The lines of a standby's postgresql.auto.conf that named its primary.</summary>
-    public string? Upstream { get; set; }
-}
-
 internal static class Adopt
 {
     public const string Verb = "adopt";
 
     /// <summary>In SQL: whether the server still works with members that are not adopted.</summary>
     public const string IsMixed = "EXISTS (SELECT FROM pg_settings WHERE name = "
-        + $"'pgraft.previous_security' AND sourcefile LIKE '%.pgraft/{AdoptedMember.FileName}')";
+        + $"'pgraft.previous_security' AND sourcefile LIKE '%.pgraft/{MemberFiles.Adoption}')";
 
     private const string HasLayout = "current_setting('pgraft.data_dir') LIKE '%.pgraft/raft'";
 
@@ -63,14 +35,14 @@ internal static class Adopt
     {
         using var exclusive = new SetupLock(server);
         var journal = Journal.Read(server) ?? new AdoptPlan(options, server, output)
-            .Begin(contact, contact is null ? null : Enrollment.Fetch(contact, token()));
+            .Begin(contact, contact is null ? null : TokenLogin.Fetch(contact, token()));
         journal.RequireSame(Verb, options);
         var (membership, progress) = (journal.Membership, journal.Progress);
         journal.RequireOwnData();
         progress.Contact = progress.Contact is null ? null : contact ?? progress.Contact;
-        new Runner(Operation.Of(journal, options, output)).Complete();
+        new Runner(OperationTable.Of(journal, options, output)).Complete();
         StopUnit.Of(server)?.Add(output);
-        Files.Delete($"{server.Home}/{Enrollment.FileName}");
+        Files.Delete($"{server.Home}/{MemberFiles.Enrollment}");
         var cluster = new ClusterAccess(server, output);
         int id = membership.Member.NodeId;
         int[] remaining = EndMixedPhase(cluster, options.StallLimit, output);

@@ -78,7 +78,7 @@ internal sealed class AdoptPlan(SetupOptions options, LocalServer server, Output
             Member = isMember ? ReadMember(session) : PlanStandby(contact!),
             Launch = Patroni.LaunchOf(server),
             Rules = enrollment?.ReadRules().Where(ClusterRoles.IsOwnRule).ToArray()
-                ?? ClusterRoles.RulesFor(options.Networks),
+                ?? ReplicationLogin.RulesFor(options.Networks),
         };
         if (membership.FindOtherOption(options, isReplica: null) is { } other)
         {
@@ -258,7 +258,7 @@ internal sealed class AdoptPlan(SetupOptions options, LocalServer server, Output
         string previous =
             hasTls ? (hasSecret ? "off" : "tls") : hasSecret ? "secret" : "member_key";
         Files.Write(
-            $"{server.Home}/{AdoptedMember.FileName}",
+            $"{server.Home}/{MemberFiles.Adoption}",
             "# In force until all members are adopted; then pgraft empties this file.\n"
                 + ConfigText.Line("pgraft.previous_security", previous)
                 + ConfigText.Line(Login, configuration.Find(Login) ?? ""));

@@ -18,8 +18,6 @@ namespace PgRaft.Cli.Commands;
 internal sealed class AdoptedMember(Journal journal, SetupOptions options, Output output)
     : Operation(journal, options, output)
 {
-    public const string FileName = "adoption.conf";
-
     /// <summary>In SQL: whether the others are a majority.</summary>
     public const string CanSpareOne = "(SELECT count(*) >= 3 FROM pgraft.nodes)";
 
@@ -44,7 +42,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
 
     private Former Former => Progress.Former!;
 
-    private string MixedFile => $"{Server.Home}/{FileName}";
+    private string MixedFile => $"{Server.Home}/{MemberFiles.Adoption}";
 
     private bool IsFirst => Progress.Contact is null;
 
@@ -145,7 +143,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
         var address = Wait.Get(Output, Options.StallLimit, OwnAddress);
         using var own = Wait.Get(
             Output, Options.StallLimit, () => Login.Open(address, Session.Patient));
-        Wait.For(Output, Options.StallLimit, () => LocalMember.WhyNotWaiting(own));
+        Wait.For(Output, Options.StallLimit, () => Admission.WhyNotWaiting(own));
     }
 
     // The server is asked: after a reboot it may run with the configuration from before or after
@@ -199,7 +197,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
         // require TLS.
         if (Files.Read(MixedFile) == "")
         {
-            throw Undo.IsTooLate(Journal);
+            throw Journal.IsTooLate();
         }
 
         if (Files.Exists(Server.RaftDirectory))

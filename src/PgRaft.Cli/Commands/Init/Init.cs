@@ -69,7 +69,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         }
 
         TakeOverAlteredSettings();
-        if (Progress.Verb == Verb && InitPlan.IsOfFormerMember(Server))
+        if (Progress.Verb == Verb && DataCopy.IsOfFormerMember(Server))
         {
             Files.Edit(Server.AutoConf, text => ConfigText.Filter(
                 text,
@@ -117,7 +117,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
 
         // This logs in as the other members will, because a failure here can still be undone.
         using var own = login.Open(Membership.Member.Server, Session.Patient);
-        Wait.For(Output, Options.StallLimit, () => LocalMember.WhyNotWaiting(own));
+        Wait.For(Output, Options.StallLimit, () => Admission.WhyNotWaiting(own));
     }
 
     // A checkpoint comes first, so that the shutdown, during which clients wait, has little left to
@@ -148,7 +148,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         Control.Start();
         var cluster = new ClusterAccess(Server, Output);
         using var session = Plan.Open();
-        Wait.For(Output, Options.StallLimit, () => LocalMember.WhyNotWaiting(session));
+        Wait.For(Output, Options.StallLimit, () => Admission.WhyNotWaiting(session));
         session.Execute(
             $"SELECT {session.Schema}.pgraft_init() FROM pgraft.health WHERE worker = 'WAITING'");
         Wait.For(Output, Options.StallLimit, () =>

@@ -7,6 +7,7 @@ using Npgsql;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
 using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
@@ -74,11 +75,6 @@ internal sealed class InitPlan(
     /// Patroni may have managed it.</summary>
     public bool Adopts { get; init; }
 
-    /// <summary>Whether the data comes from a member, as a backup does that other tools have made
-    /// and restored. Its commits wait for the standbys of that cluster.</summary>
-    public static bool IsOfFormerMember(LocalServer server) =>
-        ConfigText.Filter(Files.Read(server.AutoConf), name => name == "pgraft.role") != "";
-
     /// <summary>Opens a superuser's session, and waits for it, because an interrupted run may have
     /// left the server starting.</summary>
     public Session Open() =>
@@ -127,7 +123,7 @@ internal sealed class InitPlan(
             Major = server.Major!.Value,
             Member = PlanMember(launch),
             Launch = launch,
-            Rules = ClusterRoles.RulesFor(options.Networks),
+            Rules = ReplicationLogin.RulesFor(options.Networks),
         };
         var control = new ServerControl(server, installation, launch);
         if (!options.NoRestart || !isRunning)
@@ -341,7 +337,7 @@ internal sealed class InitPlan(
                 "Correct or remove these lines.", PlacesOf(errors));
         }
 
-        bool isRestored = !Adopts && IsOfFormerMember(server);
+        bool isRestored = !Adopts && DataCopy.IsOfFormerMember(server);
         if (isRestored)
         {
             output.Step(

@@ -41,7 +41,7 @@ internal sealed partial class Join(Journal journal, SetupOptions options, Output
         if (journal is null || (journal.Progress.IsDone && !IsMember(journal, contact, output)))
         {
             journal = new JoinPlan(options, server, output)
-                .Begin(contact, Enrollment.Fetch(contact, token()), journal?.Membership);
+                .Begin(contact, TokenLogin.Fetch(contact, token()), journal?.Membership);
         }
 
         journal.RequireSame(Verb, options, options.IsReplica);
@@ -57,7 +57,7 @@ internal sealed partial class Join(Journal journal, SetupOptions options, Output
         var join = new Join(journal, options, output);
         new Runner(join).Complete();
         StopUnit.Of(server)?.Add(output);
-        Files.Delete($"{server.Home}/{Enrollment.FileName}");
+        Files.Delete($"{server.Home}/{MemberFiles.Enrollment}");
         int id = journal.Membership.Member.NodeId;
         var result = new Admission(join.Cluster, options.StallLimit, output).AwaitFollowing(id);
         new HostNeeds(server).Warn(output);

@@ -5,7 +5,6 @@ using System.Globalization;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
-using PgRaft.Cli.Services;
 using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
@@ -19,7 +18,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
 
     public ExitCode Run(Endpoint contact, JoinToken token)
     {
-        var enrollment = Enrollment.Fetch(contact, token);
+        var enrollment = TokenLogin.Fetch(contact, token);
         RequireOwnDirectory(enrollment);
         using var exclusive = new SetupLock(witness);
         var cluster = new ClusterAccess(witness, output)
@@ -58,7 +57,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
             && !Files.Exists(witness.PasswordFile);
         if (!isBegun && Files.List(witness.Home).Any(
                 path => Path.GetFileName(path)
-                    is not ("lock" or "secret.pgraft-new" or Service.SocketName)))
+                    is not ("lock" or "secret.pgraft-new" or RunSocket.Name)))
         {
             throw new CommandException(
                 ExitCode.Refused,

@@ -5,12 +5,10 @@
 // promotion. A read replica has no such log, and first becomes a member (Promotion.cs).
 // Threading: one thread. Failure: CommandException.
 using System.Text.Json.Nodes;
-using Npgsql;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Cli.Steps;
-using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
 
@@ -35,37 +33,6 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
     private const string IsAlone = "(SELECT count(*) = 1 FROM pgraft.nodes)";
 
     private static readonly TimeSpan ReplayRest = TimeSpan.FromSeconds(1);
-
-    /// <summary>Has this server appointed, and returns why it is not the primary yet, or null once
-    /// it is. This accepts any loss of commits, so it is only for the one member of a cluster that
-    /// has begun again.</summary>
-    public static string? WhyNotPrimary(Session local)
-    {
-        try
-        {
-            // The cluster may have been lost in a failover that had just appointed this server.
-            local.Execute($"""
-                SELECT {local.Schema}.pgraft_failover(true) FROM pgraft.failover
-                WHERE primary_id <> current_setting('pgraft.node_id')::integer
-                    OR (SELECT strpos(reason, $1) > 0 FROM pgraft.database)
-                """, LeaderDecision.NoCandidate);
-        }
-        catch (CommandException e) when (e.Code == ExitCode.Refused
-            || e.SqlState == PostgresErrorCodes.SerializationFailure)
-        {
-            // A new leader first corrects its state, and such a change can replace this order.
-            return e.Message;
-        }
-
-        // In "strict" no commit is acknowledged until a standby has joined.
-        return local.IsTrue("""
-            (SELECT mode = 'strict' AND phase = 'running' AND NOT pg_is_in_recovery()
-            FROM pgraft.failover)
-            """)
-            ? null
-            : (string?)local.Value(
-                "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)");
-    }
 
     public ExitCode Run(SetupOptions options)
     {
@@ -104,7 +71,7 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         Wait.For(output, options.StallLimit, () =>
         {
             using var local = Session.OpenLocal(cluster.Server, Session.Patient);
-            return WhyNotPrimary(local);
+            return Generation.WhyNotPrimary(local);
         });
         output.Step("Cluster", $"{membership.Cluster} runs with this server alone");
         output.Step(

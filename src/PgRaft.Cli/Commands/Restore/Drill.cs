@@ -54,10 +54,10 @@ internal sealed class Drill(PgBackRest tool, Output output)
     public ExitCode Verify(ClusterAccess cluster)
     {
         using var exclusive =
-            SetupLock.TryLock($"{PgBackRest.DirectoryOf(cluster.Server)}/verify.lock")
+            FileLock.TryTake($"{PgBackRest.DirectoryOf(cluster.Server)}/verify.lock")
             ?? throw new CommandException(
                 ExitCode.Refused, "another backup is being verified", "Wait for its end.");
-        string directory = $"{cluster.Server.Home}/verify";
+        string directory = $"{cluster.Server.Home}/{MemberFiles.Verify}";
         JsonObject result;
         try
         {

@@ -17,19 +17,6 @@ using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
-/// <summary>What a restore keeps in its journal.</summary>
-/// <param name="Recovery">What is restored.</param>
-/// <param name="Place">The repository's name, or null if the plan keeps the name that it
-/// has.</param>
-/// <param name="WasMember">Whether this server was a member. It then keeps its configuration and
-/// its certificate.</param>
-/// <param name="WasPrimary">Whether this server was the primary of a running cluster. The cluster's
-/// present state is then used instead of the backup's.</param>
-/// <param name="Lost">The old members, none of which may answer when the new generation
-/// begins.</param>
-internal sealed record RestoreProgress(
-    Recovery Recovery, string? Place, bool WasMember, bool WasPrimary, Endpoint[] Lost);
-
 internal sealed class Restore(Journal journal, SetupOptions options, Output output)
     : Operation(journal, options, output)
 {
@@ -67,7 +54,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
 
     private RestoredCopy Copy => new(CopyDirectory, Tool, Installation, Output);
 
-    private string CopyDirectory => $"{Server.Data}/{DataCopy.Unsaved}{Progress.Copy}";
+    private string CopyDirectory => $"{Server.Data}/{DataNames.Unsaved}{Progress.Copy}";
 
     // This directory receives the old member's files. Its name is unique to this restore, so a
     // later restore does not find them in its way.
@@ -129,7 +116,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     {
         Discard();
         Progress.Copy =
-            DataCopy.PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
+            DataNames.PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
         Journal.Save();
         Copy.Fetch(Plan.Recovery);
         if (!Plan.WasMember)

@@ -161,7 +161,7 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
             Major = catalog.Major,
             Member = member with { NodeId = origin.NodeId },
             Launch = Launch.Of(server),
-            Rules = ClusterRoles.RulesFor(options.Networks),
+            Rules = ReplicationLogin.RulesFor(options.Networks),
         };
     }
 }

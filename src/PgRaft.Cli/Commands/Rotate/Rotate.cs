@@ -8,6 +8,7 @@
 // Threading: one thread; commands on several hosts may work on one rotation at once. Failure:
 // CommandException. The same command continues, also on another server's host.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Jobs;
@@ -165,7 +166,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
         Enrollment enrollment;
         try
         {
-            enrollment = Enrollment.FetchAny(contact, token());
+            enrollment = TokenLogin.FetchAny(contact, token());
         }
         catch (CommandException) when (pending is not null)
         {

@@ -8,7 +8,6 @@ using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Member;
-using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
@@ -106,7 +105,7 @@ internal sealed class RotatingServers(
     public void RevokeTokens()
     {
         using var primary = OpenPrimary();
-        primary.Value(Generation.EndTokens);
+        primary.Value(ClusterRoles.EndTokens);
     }
 
     /// <summary>Opens a session for writes. If the primary is alone, the session commits locally,

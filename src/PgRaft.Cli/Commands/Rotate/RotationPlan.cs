@@ -8,7 +8,6 @@ using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Jobs;
 using PgRaft.Cli.Member;
-using PgRaft.Cli.Services;
 using static PgRaft.Cli.Commands.RotatingServers;
 
 namespace PgRaft.Cli.Commands;
@@ -145,7 +144,7 @@ internal sealed class RotationPlan(ClusterAccess cluster, Output output)
         }
 
         if (primary.IsTrue(
-            "to_regrole($1) IS NOT NULL", $"pgraft_token_{Variables.SecretId}"))
+            "to_regrole($1) IS NOT NULL", $"pgraft_token_{JoinToken.SecretId}"))
         {
             output.Step("Stays", "the containers' PGRAFT_SECRET, unless you have changed it first");
         }

@@ -15,10 +15,10 @@ internal static class Undo
         var journal = UpgradeOperation.ReadUnfinished(server) ?? Journal.Read(server);
         if (journal is not null)
         {
-            var runner = new Runner(Operation.Of(journal, options, output));
+            var runner = new Runner(OperationTable.Of(journal, options, output));
             if (!runner.CanUndo)
             {
-                throw IsTooLate(journal);
+                throw journal.IsTooLate();
             }
 
             runner.Undo();
@@ -30,11 +30,4 @@ internal static class Undo
             verb is null ? "There is nothing to undo." : $"The {verb} is taken back.");
         return ExitCode.Done;
     }
-
-    public static CommandException IsTooLate(Journal journal) => new(
-        ExitCode.Refused,
-        $"this server is node {journal.Membership.Member.NodeId} of {journal.Membership.Cluster}",
-        journal.Progress.IsDone
-            ? "\"pgraft remove\" takes a member out of its cluster."
-            : $"Run \"pgraft {journal.Progress.Verb}\" again to finish.");
 }

@@ -46,7 +46,7 @@ internal sealed class Finish(Journal journal, SetupOptions options, Output outpu
 
         string data = plan.Old.Server.Data;
         foreach (string path in Files.List(Libc.ParentOf(data)).Where(
-            path => path.StartsWith(data + DataCopy.OldName, StringComparison.Ordinal)))
+            path => path.StartsWith(data + DataNames.OldName, StringComparison.Ordinal)))
         {
             output.Step("Stays", $"{path}, which was set aside earlier");
         }

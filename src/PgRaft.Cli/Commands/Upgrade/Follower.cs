@@ -73,7 +73,7 @@ internal sealed class Follower(Journal journal, SetupOptions options, Output out
     public static ExitCode RunWitness(
         SetupOptions options, LocalServer witness, Output output, Endpoint contact, JoinToken token)
     {
-        var cluster = Enrollment.Fetch(contact, token);
+        var cluster = TokenLogin.Fetch(contact, token);
         var own = new WitnessSettings(witness).ReadOwn();
         RequireSameName(cluster, own["pgraft.cluster_id"]);
         string? Users(string name) => own.GetValueOrDefault(name) is { } file
@@ -105,7 +105,7 @@ internal sealed class Follower(Journal journal, SetupOptions options, Output out
             && join.Contact == contact;
         try
         {
-            return Enrollment.Fetch(contact, token);
+            return TokenLogin.Fetch(contact, token);
         }
         catch (CommandException) when (isJoining)
         {

@@ -9,14 +9,13 @@ using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
-using PgRaft.Cli.Steps;
 using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
 
 internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output output)
 {
-    public const string DirectoryName = $"{DataCopy.Unsaved}pgraft.upgrade";
+    public const string DirectoryName = $"{DataNames.Unsaved}pgraft.upgrade";
 
     /// <summary>With its control file under this name, no server starts on the old data.</summary>
     public const string DisabledControl = $"{ControlFile.Name}.old";

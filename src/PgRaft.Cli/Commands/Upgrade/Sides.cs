@@ -14,7 +14,6 @@ namespace PgRaft.Cli.Commands;
 
 internal sealed record Sides(Side Old, Side New)
 {
-    private const string DirectoryName = "upgrade";
     private const string Within = "pgraft.old.";
 
     /// <summary>The directory with the upgrade's journal, and whatever else the way back
@@ -37,7 +36,7 @@ internal sealed record Sides(Side Old, Side New)
 
     /// <summary>The upgrade's directory within a member's directory. If the new server has another
     /// member's directory than the old one, it has a link of this name.</summary>
-    public static string DirectoryOf(LocalServer server) => $"{server.Home}/{DirectoryName}";
+    public static string DirectoryOf(LocalServer server) => $"{server.Home}/{MemberFiles.Upgrade}";
 
     public static string StateOf(LocalServer server) => $"{DirectoryOf(server)}/state";
 
@@ -114,7 +113,7 @@ internal sealed record Sides(Side Old, Side New)
     /// <summary>Copies a directory's certificates and keys, but not the secret.</summary>
     public static void CopyCertificates(string from, string to)
     {
-        foreach (string name in Secrets.Names.Except([Secrets.Secret, Secrets.Password])
+        foreach (string name in MemberFiles.With(FileLife.Certificate)
             .Where(name => Files.Exists($"{from}/{name}")))
         {
             Files.Write($"{to}/{name}", Files.ReadBytes($"{from}/{name}"), Files.OwnerOnly);

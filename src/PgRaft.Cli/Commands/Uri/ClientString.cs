@@ -3,12 +3,14 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
-using PgRaft.Cli.Services;
 
 namespace PgRaft.Cli.Commands;
 
 internal sealed class ClientString(ClusterAccess cluster, Output output)
 {
+    /// <summary>At a pooler, a database's name with this ending leads to a standby.</summary>
+    public const string StandbySuffix = "_standby";
+
     public static readonly Option<string> For = new("--for")
     {
         HelpName = "DRIVER",
@@ -65,7 +67,7 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
             """);
         return poolers is [] ? null : new(
             [.. poolers.Select(pooler => Endpoint.Parse((string)pooler!["address"]!))],
-            prefersStandby ? database + PoolerLogins.StandbySuffix : database, prefersStandby)
+            prefersStandby ? database + StandbySuffix : database, prefersStandby)
         {
             IsPooled = true,
             PoolsTransactions = poolers.All(p => (string?)p!["pool_mode"] == "transaction"),

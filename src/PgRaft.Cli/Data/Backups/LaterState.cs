@@ -5,7 +5,6 @@
 // inspection tries again.
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Data;
 
@@ -42,7 +41,7 @@ internal static class LaterState
     public static void Keep(LocalServer server, Session local)
     {
         string directory = PgBackRest.DirectoryOf(server);
-        using var exclusive = SetupLock.TryLock($"{directory}/state.lock");
+        using var exclusive = FileLock.TryTake($"{directory}/state.lock");
         if (exclusive is null || local.Value(ChangedDigest) is not { } digest)
         {
             return;

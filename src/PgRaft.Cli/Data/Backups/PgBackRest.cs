@@ -3,6 +3,7 @@
 // Threading: blocks the caller. Failure: CommandException with pgBackRest's error.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Data;
 
@@ -10,9 +11,6 @@ namespace PgRaft.Cli.Data;
 /// <param name="Directory">The directory for its configuration and its locks.</param>
 internal sealed record PgBackRest(string Program, string Directory)
 {
-    /// <summary>The name of pgBackRest's directory within a member's directory.</summary>
-    public const string DirectoryName = "pgbackrest";
-
     /// <summary>Every cluster uses the same stanza, so a restore need not be told its
     /// name.</summary>
     public const string Stanza = "pgraft";
@@ -27,7 +25,7 @@ internal sealed record PgBackRest(string Program, string Directory)
     /// <summary>The start of a shell command that runs pgBackRest from a member's data directory.
     /// Its text is the same on every host, so it can be part of the cluster's settings.</summary>
     public string CommandOfServers =>
-        $"{Quoted(Program)} --config=\"$(pwd -P).pgraft/{DirectoryName}/{FileName}\" "
+        $"{Quoted(Program)} --config=\"$(pwd -P).pgraft/{MemberFiles.PgBackRest}/{FileName}\" "
         + $"--stanza={Stanza}";
 
     /// <summary>The start of a shell command that runs pgBackRest for a restored copy, which has
@@ -49,7 +47,8 @@ internal sealed record PgBackRest(string Program, string Directory)
     public static PgBackRest Of(LocalServer server, string? program = null) =>
         new(program ?? Find(), DirectoryOf(server));
 
-    public static string DirectoryOf(LocalServer server) => $"{server.Home}/{DirectoryName}";
+    public static string DirectoryOf(LocalServer server) =>
+        $"{server.Home}/{MemberFiles.PgBackRest}";
 
     public static string Find()
     {
@@ -66,7 +65,7 @@ internal sealed record PgBackRest(string Program, string Directory)
 
     /// <summary>Whether an archive_command is one that pgraft has set.</summary>
     public static bool IsIn(string command) =>
-        command.Contains($".pgraft/{DirectoryName}/{FileName}", StringComparison.Ordinal);
+        command.Contains($".pgraft/{MemberFiles.PgBackRest}/{FileName}", StringComparison.Ordinal);
 
     /// <param name="options">The lines that describe the repository.</param>
     /// <param name="ofHost">Further lines, which apply only to this host.</param>

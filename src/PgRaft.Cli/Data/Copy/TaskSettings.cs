@@ -8,6 +8,9 @@ namespace PgRaft.Cli.Data;
 
 internal sealed class TaskSettings(string[] words)
 {
+    /// <summary>The verb that takes these words.</summary>
+    public const string Verb = "for-server";
+
     public string Data => ValueOf("data_directory");
 
     public string ConfigFile => ValueOf("config_file");

@@ -181,7 +181,7 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
 
         // The server is started first, because "pgraft init" reads the options of the running
         // server.
-        Service.AskToStart(Server);
+        RunSocket.AskToStart(Server);
         InitCluster();
     }
 
@@ -238,7 +238,7 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
                         .. journal.Membership.Member.IsReplica ? (string[])["--replica"] : [],
                     ]);
                 break;
-            case Restore.Verb when !new Runner(Operation.Of(journal, null!, Supervisor.Output))
+            case Restore.Verb when !new Runner(OperationTable.Of(journal, null!, Supervisor.Output))
                 .CanUndo:
                 Invite(Supervisor.RunVerb(null, Restore.Verb));
                 break;

@@ -2,7 +2,7 @@
 //
 // Commands such as "pgraft join" and "pgraft reinit" have to start it too. They ask for that at a
 // socket, as they would ask systemd, so that it always has the container's options, environment and
-// log. The answer is one line, which is empty once the server has started.
+// log (RunSocket.cs).
 // Threading: any thread; requests have one of their own. Failure: CommandException.
 using System.Diagnostics;
 using System.Net.Sockets;
@@ -16,7 +16,6 @@ namespace PgRaft.Cli.Services;
 /// <param name="onEnd">It is called when the process has ended.</param>
 internal sealed class Service(LocalServer server, Func<Process> start, Action onEnd)
 {
-    public const string SocketName = "run.sock";
     public const int Hangup = 1;
     public const int Interrupt = 2;
     public const int Quit = 3;
@@ -33,29 +32,10 @@ internal sealed class Service(LocalServer server, Func<Process> start, Action on
     /// otherwise null.</summary>
     public int? Status => _process is { HasExited: true } ended ? ended.ExitCode : null;
 
-    public static string PathOf(LocalServer server) => $"{server.Home}/{SocketName}";
-
-    /// <summary>Asks "pgraft run", from another process, to start the server. Returns false if no
-    /// "pgraft run" looks after this server.</summary>
-    public static bool AskToStart(LocalServer server)
-    {
-        using var socket = TryConnect(server);
-        if (socket is null)
-        {
-            return false;
-        }
-
-        socket.Send("\n"u8);
-        using var reader = new StreamReader(new NetworkStream(socket));
-        return reader.ReadLine() is var answer && answer == "" ? true : throw new CommandException(
-            ExitCode.Failed, $"the server did not start: {answer ?? "its container stops"}",
-            "See the container's log.");
-    }
-
     /// <summary>Refuses a volume that another container on this machine uses.</summary>
     public void Listen()
     {
-        using var other = TryConnect(server);
+        using var other = RunSocket.TryConnect(server);
         if (other is not null)
         {
             throw new CommandException(
@@ -63,9 +43,9 @@ internal sealed class Service(LocalServer server, Func<Process> start, Action on
                 "Give each container a volume of its own.");
         }
 
-        Files.Delete(PathOf(server));
+        Files.Delete(RunSocket.PathOf(server));
         var listener = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        listener.Bind(new UnixDomainSocketEndPoint(PathOf(server)));
+        listener.Bind(new UnixDomainSocketEndPoint(RunSocket.PathOf(server)));
         listener.Listen();
         Supervisor.InBackground(() => Answer(listener));
     }
@@ -118,26 +98,6 @@ internal sealed class Service(LocalServer server, Func<Process> start, Action on
             int status = Status ?? 0;
             _process = null;
             return status;
-        }
-    }
-
-    private static Socket? TryConnect(LocalServer server)
-    {
-        if (!Files.Exists(PathOf(server)))
-        {
-            return null;
-        }
-
-        var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
-        try
-        {
-            socket.Connect(new UnixDomainSocketEndPoint(PathOf(server)));
-            return socket;
-        }
-        catch (SocketException)
-        {
-            socket.Dispose();
-            return null;
         }
     }
 

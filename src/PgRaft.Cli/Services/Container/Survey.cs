@@ -58,9 +58,9 @@ internal sealed record Survey(Sight Sight, Endpoint Contact, ReplicationLogin? L
         {
             // The login alone shows that a cluster exists. That is noted first, because a primary
             // without a majority accepts the token, but then refuses the enrollment.
-            using var session = Enrollment.LogIn(server, token);
+            using var session = TokenLogin.LogIn(server, token);
             known = new(new(server.Host, null), server, null);
-            var enrollment = Enrollment.Fetch(session);
+            var enrollment = TokenLogin.Fetch(session);
             var login = ReplicationLogin.Parse(enrollment.Passfile);
             string? ownId = own.HasNoServer ? null : Journal.Read(own)?.Membership.SystemId;
             using var primary = new ClusterAccess(own, new(isJson: false))

@@ -21,9 +21,6 @@ internal enum Kind
 
 internal sealed partial class Variables(IReadOnlyDictionary<string, string> all)
 {
-    /// <summary>The id of the token that a secret stands for.</summary>
-    public const string SecretId = "00000000";
-
     private const string Prefix = "PGRAFT_";
     private const int UsualProbePort = 7080;
     private const int ShortestSecret = 32;
@@ -84,16 +81,6 @@ internal sealed partial class Variables(IReadOnlyDictionary<string, string> all)
     public static Variables OfProcess() => new(Environment.GetEnvironmentVariables()
         .Cast<DictionaryEntry>().ToDictionary(v => (string)v.Key, v => (string)v.Value!));
 
-    /// <summary>Returns the superuser that PostgreSQL's official image was told to create. Outside
-    /// that image it returns null, because POSTGRES_USER is then usually an
-    /// application's.</summary>
-    public static string? FindSuperuser() =>
-        Environment.GetEnvironmentVariable("PG_MAJOR") is null ? null
-        : Environment.GetEnvironmentVariable("POSTGRES_USER") is [_, ..] name ? name
-        : Environment.GetEnvironmentVariable("POSTGRES_USER_FILE") is [_, ..] file
-            ? File.ReadAllText(file).TrimEnd('\n')
-        : null;
-
     /// <summary>The server's options.</summary>
     /// <param name="isSetUp">False while the server is being made a member.</param>
     public IEnumerable<string> Settings(bool isSetUp) =>
@@ -111,7 +98,7 @@ internal sealed partial class Variables(IReadOnlyDictionary<string, string> all)
         {
             string secret = (this["SECRET"] ?? File.ReadAllText(this["SECRET_FILE"]!)).Trim();
             return secret.Length >= ShortestSecret
-                ? new(SecretId, Wishes.DigestOf($"pgraft secret {secret}"))
+                ? new(JoinToken.SecretId, Wishes.DigestOf($"pgraft secret {secret}"))
                 : throw new CommandException(
                     ExitCode.Usage, $"the secret has fewer than {ShortestSecret} characters",
                     "It admits a host to all data. Make one with \"openssl rand -hex 32\".");

@@ -18,19 +18,19 @@ internal sealed class Volume(LocalServer server)
     {
         get
         {
-            if (!Files.Exists($"{server.Home}/lock"))
+            if (!Files.Exists($"{server.Home}/{MemberFiles.Lock}"))
             {
                 return false;
             }
 
-            using var free = SetupLock.TryLock($"{server.Home}/lock");
+            using var free = FileLock.TryTake($"{server.Home}/{MemberFiles.Lock}");
             return free is null;
         }
     }
 
     // This file exists while the database is created, because one whose initdb or first scripts
     // were cut short looks like a whole one.
-    private string CreationMark => $"{server.Home}/creating";
+    private string CreationMark => $"{server.Home}/{MemberFiles.Creating}";
 
     /// <summary>Removes the lock files of a server that no longer runs. Process ids begin again
     /// with each container, so PostgreSQL could take any process for that server.</summary>
@@ -132,7 +132,7 @@ internal sealed class Volume(LocalServer server)
     public void ClearService()
     {
         foreach (string path in
-            Files.List(server.Home).Where(path => Path.GetFileName(path) != Service.SocketName))
+            Files.List(server.Home).Where(path => Path.GetFileName(path) != RunSocket.Name))
         {
             Files.Delete(path);
         }

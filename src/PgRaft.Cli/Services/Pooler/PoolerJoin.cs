@@ -6,6 +6,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
+using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
@@ -48,14 +49,14 @@ internal sealed class PoolerJoin(
                 ["pool_mode"] = settings.PoolMode,
             },
             $"The pooler has joined. At {settings.Endpoint}, DATABASE leads to the primary, and "
-                + $"DATABASE{PoolerLogins.StandbySuffix} to a standby.\nThe servers' login rules "
+                + $"DATABASE{ClientString.StandbySuffix} to a standby.\nThe servers' login rules "
                 + "must admit your users from this host, with scram-sha-256.");
         return ExitCode.Done;
     }
 
     public static string Identify(Endpoint contact, JoinToken token)
     {
-        using var session = Enrollment.LogIn(contact, token);
+        using var session = TokenLogin.LogIn(contact, token);
         return session.IsTrue("to_regproc('pgraft.add_pooler') IS NOT NULL")
             ? (string)session.Value("(SELECT system_identifier::text FROM pg_control_system())")!
             : throw new CommandException(
@@ -67,7 +68,7 @@ internal sealed class PoolerJoin(
     // Creates the pooler's role, and returns the primary. Only the primary can create it.
     private Endpoint Add(PoolerSettings settings, Endpoint server, JoinToken token)
     {
-        using var session = Enrollment.LogIn(server, token);
+        using var session = TokenLogin.LogIn(server, token);
         session.AllowWrites();
         var answer = session.Value(
             "pgraft.add_pooler($1, $2, $3, $4)", settings.Name,

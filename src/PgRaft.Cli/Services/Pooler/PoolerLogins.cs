@@ -5,6 +5,7 @@
 // Threading: immutable. Failure: none.
 using System.Text;
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Commands;
 
 namespace PgRaft.Cli.Services;
 
@@ -16,8 +17,6 @@ internal sealed record PoolerLogins(
     string Digest, Dictionary<string, string> Verifiers, Dictionary<string, string> StandbyNames,
     string Authority)
 {
-    public const string StandbySuffix = "_standby";
-
     private const int LongestName = 63;
 
     public static PoolerLogins Of(string digest, JsonNode json)
@@ -30,7 +29,7 @@ internal sealed record PoolerLogins(
             digest,
             users.Where(user => user.Name != "pgbouncer" && user.Name.All(c => c >= ' '))
                 .ToDictionary(),
-            databases.Select(database => (Name: database + StandbySuffix, database))
+            databases.Select(database => (Name: database + ClientString.StandbySuffix, database))
                 .Where(second => second.Name.Length <= LongestName
                     && !databases.Contains(second.Name))
                 .ToDictionary(),

@@ -1,7 +1,6 @@
-// What is to be restored. The journal of a restore keeps it.
+// What the user wants restored, and which backup that needs.
 // Threading: immutable. Failure: CommandException.
 using System.CommandLine;
-using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Data;
@@ -34,28 +33,4 @@ internal sealed record RecoveryWish(
         catalog.Choose(Label, Time).Label, catalog.Timeline,
         Time is { } time ? PointInTime.TextOf(time) : null, Point,
         AcceptsGap ? null : catalog.LastSegment, catalog.ForkAfterLastSegment);
-}
-
-/// <param name="Label">The label of the backup.</param>
-/// <param name="Timeline">The timeline whose history the recovery follows.</param>
-/// <param name="Time">The target time, with its time zone, or null.</param>
-/// <param name="Point">The name of the restore point that is the target, or null.</param>
-/// <param name="LastSegment">The WAL segment that a recovery without a target must reach, or null
-/// if it may end anywhere.</param>
-/// <param name="ForkLsn">Where the history leaves that segment's timeline. It is also enough for
-/// the recovery to reach this position.</param>
-internal sealed record Recovery(
-    string Label, uint Timeline, string? Time, string? Point, string? LastSegment, ulong? ForkLsn)
-{
-    /// <summary>Whether the recovery has ended too early. PostgreSQL does not tell: a missing file
-    /// ends a recovery just as the end of the archive does.</summary>
-    public bool HasGap(ulong endLsn, ulong segmentBytes) =>
-        this is { Time: null, Point: null, LastSegment: { } last }
-        && endLsn <= Wal.EndOfSegment(last, segmentBytes) - segmentBytes
-        && !(endLsn >= ForkLsn);
-
-    public string Text => $"backup {Label}, and the WAL "
-        + (Time is not null ? $"until {Time}"
-            : Point is not null ? $"until the restore point \"{Point}\""
-            : "to its end");
 }

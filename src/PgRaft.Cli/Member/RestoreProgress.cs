@@ -1,0 +1,42 @@
+// What is restored, and how the host was before.
+// Threading: immutable. Failure: none.
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli.Member;
+
+/// <summary>What a restore keeps in its journal.</summary>
+/// <param name="Recovery">What is restored.</param>
+/// <param name="Place">The repository's name, or null if the plan keeps the name that it
+/// has.</param>
+/// <param name="WasMember">Whether this server was a member. It then keeps its configuration and
+/// its certificate.</param>
+/// <param name="WasPrimary">Whether this server was the primary of a running cluster. The cluster's
+/// present state is then used instead of the backup's.</param>
+/// <param name="Lost">The old members, none of which may answer when the new generation
+/// begins.</param>
+internal sealed record RestoreProgress(
+    Recovery Recovery, string? Place, bool WasMember, bool WasPrimary, Endpoint[] Lost);
+
+/// <param name="Label">The label of the backup.</param>
+/// <param name="Timeline">The timeline whose history the recovery follows.</param>
+/// <param name="Time">The target time, with its time zone, or null.</param>
+/// <param name="Point">The name of the restore point that is the target, or null.</param>
+/// <param name="LastSegment">The WAL segment that a recovery without a target must reach, or null
+/// if it may end anywhere.</param>
+/// <param name="ForkLsn">Where the history leaves that segment's timeline. It is also enough for
+/// the recovery to reach this position.</param>
+internal sealed record Recovery(
+    string Label, uint Timeline, string? Time, string? Point, string? LastSegment, ulong? ForkLsn)
+{
+    /// <summary>Whether the recovery has ended too early. PostgreSQL does not tell: a missing file
+    /// ends a recovery just as the end of the archive does.</summary>
+    public bool HasGap(ulong endLsn, ulong segmentBytes) =>
+        this is { Time: null, Point: null, LastSegment: { } last }
+        && endLsn <= Wal.EndOfSegment(last, segmentBytes) - segmentBytes
+        && !(endLsn >= ForkLsn);
+
+    public string Text => $"backup {Label}, and the WAL "
+        + (Time is not null ? $"until {Time}"
+            : Point is not null ? $"until the restore point \"{Point}\""
+            : "to its end");
+}
