@@ -36,7 +36,9 @@ public sealed class PoolerLoginTests : PoolerTest
         Assert.Equal(["\"app\""], UsersOf(pooler).Keys);
         await HoldsNoSecretAsync(site, pooler);
         await FollowsUsersAsync(site, pooler);
+        await ALongVerifierAffectsNoOtherRoleAsync(site, pooler);
         await ItsRoleCanDoNothingElseAsync(site, pooler);
+        await StopsIfUsersAreNotLoadedAsync(site, pooler);
 
         Expect(0, "is removed", await pooler.RunAsync("remove", "--here"));
         Assert.Equal((false, 0), (Directory.Exists(pooler.Directory), pooler.Pid));
@@ -106,7 +108,7 @@ public sealed class PoolerLoginTests : PoolerTest
             ]));
 
     private static Dictionary<string, string> UsersOf(TestPooler pooler) =>
-        File.ReadLines($"{pooler.Directory}/users.txt").ToDictionary(
+        File.ReadLines($"{pooler.Directory}/users.txt").SkipLast(1).ToDictionary(
             line => line[..line.LastIndexOf(' ')], line => line[(line.LastIndexOf(' ') + 1)..]);
 
     private static async Task HoldsNoSecretAsync(Site site, TestPooler pooler)
@@ -159,6 +161,36 @@ public sealed class PoolerLoginTests : PoolerTest
 
         // Without a line PgBouncer would take an empty password, which no driver here can send.
         Assert.StartsWith("\"SCRAM-SHA-256$", UsersOf(pooler)[Quoted], StringComparison.Ordinal);
+    }
+
+    // One of the other two follows it in the file, in either order. PostgreSQL 18 refuses it.
+    private static async Task ALongVerifierAffectsNoOtherRoleAsync(Site site, TestPooler pooler)
+    {
+        string key = Convert.ToBase64String(new byte[32]);
+        Assert.Matches("^$|too long", await site.TrySqlAsync(
+            "CREATE ROLE guest LOGIN "
+                + $"PASSWORD 'SCRAM-SHA-256$4096:{new string('A', 70_000)}${key}:{key}'"));
+        await site.SqlAsync("CREATE ROLE shop LOGIN PASSWORD 'two'");
+
+        await Poll.UntilAsync("a later user", () => AdmitsAsync(pooler, "shop", "two"));
+        Assert.True(await AdmitsAsync(pooler, TestPooler.User, TestPooler.Password));
+        Assert.DoesNotContain("AAAAAAAA", await site.SqlAsync("SELECT pgraft.get_pooler_logins()"));
+    }
+
+    // With an error in its settings PgBouncer keeps its old users, and so a replaced password.
+    private static async Task StopsIfUsersAreNotLoadedAsync(Site site, TestPooler pooler)
+    {
+        int pgBouncer = pooler.PgBouncerPid;
+        File.WriteAllText($"{pooler.Directory}/local.ini", "no setting\n");
+
+        await site.SqlAsync("ALTER ROLE shop PASSWORD 'three'");
+
+        await Poll.UntilAsync(
+            "both end", () => pooler.Pid == 0 && ServerProcesses.HasEnded(pgBouncer));
+        Assert.Contains("has not loaded all users", File.ReadAllText(pooler.LogFile));
+        File.WriteAllText($"{pooler.Directory}/local.ini", "");
+        await pooler.RestartAsync();
+        await AwaitStatesAsync(site, "serving");
     }
 
     private static async Task ItsRoleCanDoNothingElseAsync(Site site, TestPooler pooler)

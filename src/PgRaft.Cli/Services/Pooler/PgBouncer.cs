@@ -3,8 +3,8 @@
 // Why it is hard: PAUSE and RELOAD abort a login to a server that is in progress. PgBouncer treats
 // that as a failure, and refuses clients until the next login succeeds. So both wait for such
 // logins.
-// Threading: one thread. Failure: CommandException if it does not start; IOException or
-// SocketException if it has ended or hangs, and then the caller starts another.
+// Threading: one thread. Failure: CommandException if it does not start or lacks users; IOException
+// or SocketException if it has ended or hangs, and then the caller starts another.
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
@@ -101,6 +101,24 @@ internal sealed class PgBouncer : IDisposable
         _console.Run("RELOAD");
     }
 
+    /// <summary>Fails unless PgBouncer has read all users. It answers RELOAD with success even if
+    /// it has not, and then takes old or empty passwords.</summary>
+    /// <param name="lastUser">See <see cref="PgBouncerFiles.LastUser"/>.</param>
+    public void RequireUsers(string lastUser)
+    {
+        // The administrator's own settings may name other users, or none.
+        var settings = ReadSettings();
+        if (settings["auth_file"] == PgBouncerFiles.Users
+            && settings["auth_type"] is not ("any" or "pam" or "ldap")
+            && !_console.Show("USERS").Any(user => user["name"] == lastUser))
+        {
+            throw new CommandException(
+                ExitCode.Failed, "PgBouncer has not loaded all users, so the pooler stops",
+                $"Its reason is in the lines above. Correct {PgBouncerFiles.Local} if they name "
+                    + "it, and start the pooler again.");
+        }
+    }
+
     /// <summary>Disconnects all clients of each database in which a client waits for a lost server.
     /// PgBouncer has no command that ends a single connection to a server.</summary>
     public void DropClientsOf(Func<IPEndPoint, bool> isLost)
@@ -135,6 +153,9 @@ internal sealed class PgBouncer : IDisposable
             Wait.Pause(Rest);
         }
     }
+
+    private Dictionary<string, string> ReadSettings() =>
+        _console.Show("CONFIG").ToDictionary(row => row["key"], row => row["value"]);
 
     // Keeps the pools from starting new logins, and waits for those in progress. The next RELOAD
     // restores the setting.

@@ -1,6 +1,7 @@
 // PgBouncer's configuration, users and authorities, for one run of it. Paths are relative to the
 // pooler's directory.
 // Threading: one thread. Failure: IOException.
+using System.Security.Cryptography;
 using System.Text;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
@@ -26,18 +27,33 @@ internal sealed class PgBouncerFiles(PoolerSettings settings, string home, Versi
     private readonly string _noPassword = ReplicationLogin.VerifierOfNobody();
     private readonly SortedSet<string> _everKnown = new(StringComparer.Ordinal);
     private PoolerLogins? _written;
+    private string _users = "";
+
+    /// <summary>The name in the last line of the users, which is new whenever they change. If
+    /// PgBouncer knows it, it has read them all. No role has it, and no client can guess
+    /// it.</summary>
+    public string LastUser { get; private set; } = "";
 
     /// <summary>Returns whether any file has changed.</summary>
     public bool Write(Route route)
     {
-        bool hasChanged = route.Logins != _written && Keep(Users, UsersOf(route.Logins));
+        if (route.Logins != _written && UsersOf(route.Logins) is var users
+            && (users != _users || _written is null))
+        {
+            (_users, LastUser) = (users, $"pgraft_end_{RandomNumberGenerator.GetHexString(32)}");
+        }
+
         _written = route.Logins;
+        bool hasChanged = Keep(Users, _users + LineOf(LastUser, _noPassword));
         hasChanged |= Keep(
             Authorities,
             Files.AsBytes($"{route.Logins.Authority}{settings.UsersAuthorities}\n")
                 + route.Primary.Certificate.Pinned + route.Standby.Certificate.Pinned);
         return hasChanged | Keep(Main, Files.AsBytes(DatabasesOf(route) + SettingsOf(route)));
     }
+
+    private static string LineOf(string user, string verifier) =>
+        $"\"{user.Replace("\"", "\"\"")}\" \"{verifier}\"\n";
 
     private string DatabasesOf(Route route)
     {
@@ -87,12 +103,13 @@ internal sealed class PgBouncerFiles(PoolerSettings settings, string home, Versi
     }
 
     // A user who was removed stays in the file, with an unknown password. Otherwise PgBouncer would
-    // keep that user with an empty password, and accept it.
+    // keep that user with an empty password, and accept it. The order is descending, because
+    // PgBouncer takes seconds to sort ten thousand ascending names into its list.
     private string UsersOf(PoolerLogins logins)
     {
         _everKnown.UnionWith(logins.Verifiers.Keys);
-        return string.Concat(_everKnown.Select(name => $"\"{name.Replace("\"", "\"\"")}\" "
-            + $"\"{logins.Verifiers.GetValueOrDefault(name, _noPassword)}\"\n"));
+        return string.Concat(_everKnown.Reverse().Select(
+            name => LineOf(name, logins.Verifiers.GetValueOrDefault(name, _noPassword))));
     }
 
     private bool Keep(string name, string text)

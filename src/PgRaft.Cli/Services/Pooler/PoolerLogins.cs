@@ -5,6 +5,7 @@
 // Threading: immutable. Failure: none.
 using System.Text;
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 using PgRaft.Cli.Commands;
 
 namespace PgRaft.Cli.Services;
@@ -13,7 +14,7 @@ namespace PgRaft.Cli.Services;
 /// <param name="Verifiers">The key is the user's name, with one character for each byte.</param>
 /// <param name="StandbyNames">Maps each name that leads to a standby to its database.</param>
 /// <param name="Authority">The certificates that sign those of members, in PEM.</param>
-internal sealed record PoolerLogins(
+internal sealed partial record PoolerLogins(
     string Digest, Dictionary<string, string> Verifiers, Dictionary<string, string> StandbyNames,
     string Authority)
 {
@@ -27,7 +28,8 @@ internal sealed record PoolerLogins(
         var databases = json["databases"]!.AsArray().Select(name => (string)name!).ToHashSet();
         return new(
             digest,
-            users.Where(user => user.Name != "pgbouncer" && user.Name.All(c => c >= ' '))
+            users.Where(user => user.Name != "pgbouncer" && user.Name.All(c => c >= ' ')
+                    && UsableVerifier().IsMatch(user.Verifier))
                 .ToDictionary(),
             databases.Select(database => (Name: database + ClientString.StandbySuffix, database))
                 .Where(second => second.Name.Length <= LongestName
@@ -35,4 +37,10 @@ internal sealed record PoolerLogins(
                 .ToDictionary(),
             string.Concat(json["authority"]!.AsArray().Select(pem => $"{pem}\n")));
     }
+
+    // A role chooses its own verifier. PgBouncer stops reading its users at a long one, and takes a
+    // malformed one for a password in plain text. This admits a salt of up to 96 bytes.
+    [GeneratedRegex(@"\ASCRAM-SHA-256\$[0-9]{1,9}:([0-9A-Za-z+/]{4}){0,31}[0-9A-Za-z+/]{2}"
+        + @"(==|[0-9A-Za-z+/][0-9A-Za-z+/=])\$[0-9A-Za-z+/]{43}=:[0-9A-Za-z+/]{43}=\z")]
+    private static partial Regex UsableVerifier();
 }

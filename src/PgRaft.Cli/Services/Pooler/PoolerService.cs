@@ -31,6 +31,7 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
     private (PgBouncer Process, PgBouncerFiles Files, Route Route)? _running;
     private bool _isDrained;
     private long? _busyMs;
+    private string? _lastUser;
 
     public static ExitCode Run(LocalServer pooler)
     {
@@ -113,6 +114,11 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
         else if (hasChanged)
         {
             process.Reload(sparesLogins: route.Primary.Server == before.Primary.Server);
+        }
+
+        if (files.LastUser != _lastUser)
+        {
+            process.RequireUsers(_lastUser = files.LastUser);
         }
 
         if (!process.IsPaused && cluster.HasLostServer)
