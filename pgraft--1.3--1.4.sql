@@ -35,3 +35,51 @@ CREATE OR REPLACE FUNCTION pgraft.get_pooler_logins() RETURNS json
 			encode(pg_read_binary_file(current_setting('pgraft.tls_ca_file')), 'escape'),
 			'-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----', 'g'))[1]))
 $$;
+
+-- A procedure that commits cannot have a SET clause.  So this one sets the path in each of its
+-- transactions, or a user's operator in the caller's path could run with the caller's rights.
+
+CREATE OR REPLACE PROCEDURE pgraft.pause_poolers(wait interval DEFAULT '00:00:05') LANGUAGE plpgsql AS $$
+DECLARE
+	give_up pg_catalog.timestamptz;
+	until bigint;
+	late pg_catalog.record;
+BEGIN
+	SET LOCAL search_path = pg_catalog, pg_temp;
+	give_up := clock_timestamp() + wait;
+	IF (wait BETWEEN interval '0' AND interval '1 minute') IS NOT TRUE THEN
+		RAISE invalid_parameter_value USING MESSAGE = 'pgraft: poolers are waited for at most 1 minute';
+	END IF;
+	IF pg_is_in_recovery() THEN
+		RAISE object_not_in_prerequisite_state USING MESSAGE = 'pgraft: only the primary can pause the poolers',
+			HINT = 'Connect to the primary, or run "pgraft switchover".';
+	END IF;
+
+	-- Three seconds more are for the change to begin.
+	until := extract(epoch FROM give_up) * 1000 + 3000;
+	PERFORM set_config('application_name', concat('pgraft change until ', until), false);
+	NOTIFY pgraft_poolers;
+	LOOP
+		COMMIT;
+		SET LOCAL search_path = pg_catalog, pg_temp;
+		EXIT WHEN clock_timestamp() >= give_up OR NOT EXISTS (
+			SELECT FROM pgraft.poolers WHERE state NOT IN ('not connected', 'silent')
+				AND paused_until IS DISTINCT FROM to_timestamp(until / 1000.0));
+		PERFORM pg_sleep(0.005);
+	END LOOP;
+	FOR late IN SELECT * FROM pgraft.poolers
+		WHERE paused_until IS DISTINCT FROM to_timestamp(until / 1000.0)
+	LOOP
+		RAISE WARNING 'pgraft: % at % has not paused (%), so its clients may get errors',
+			late.name, late.address, late.state;
+	END LOOP;
+END
+$$;
+
+-- For the program.  A user's function beside pgraft_node(anycompatible) would fit any call better.
+
+CREATE FUNCTION pgraft.find_node(node text) RETURNS integer
+	AS 'MODULE_PATHNAME', 'pgraft_node' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft.find_node(text) IS 'like pgraft_node, in a schema where users create nothing';
+REVOKE ALL ON FUNCTION pgraft.find_node(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.find_node(text) TO pgraft_monitor;

@@ -74,7 +74,8 @@ internal sealed class Session : IDisposable
     /// <summary>It is false while the extension is still at version 1.2.</summary>
     public bool HasPoolers => IsTrue("to_regclass('pgraft.poolers') IS NOT NULL");
 
-    /// <summary>The quoted schema of the extension's functions.</summary>
+    /// <summary>The quoted schema of the extension's functions. Users may create functions there
+    /// too, so a call must give each argument its exact type (SqlCallTests).</summary>
     public string Schema => field ??= (string)Value(
         "(SELECT extnamespace::regnamespace FROM pg_extension WHERE extname = 'pgraft')")!;
 
@@ -141,6 +142,16 @@ internal sealed class Session : IDisposable
         Execute("SET pgraft.request_timeout = '10min'");
         Value($"{Schema}.pgraft_backup($1)", path);
     }
+
+    /// <summary>Returns the id of the node with this id, address or name.</summary>
+    public int FindNode(string name) => (int)Value(
+        MayCall("pgraft.find_node") ? "pgraft.find_node($1)"
+            : IsTrue("to_regproc($1) IS NOT NULL", $"{Schema}.pgraft_node")
+                ? $"{Schema}.pgraft_node($1)"
+            : throw new CommandException(
+                ExitCode.Refused, $"the schema {Schema} has a second function pgraft_node",
+                "It could run in place of pgraft's. Drop it, or update the extension."),
+        name)!;
 
     public JsonNode? Value(string expression, params object?[] arguments) =>
         Execute($"SELECT to_json({expression})::text", arguments) is { } json

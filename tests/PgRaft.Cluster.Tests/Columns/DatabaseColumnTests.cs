@@ -12,11 +12,13 @@ public sealed class DatabaseColumnTests : ServerTest
         "pgraft.cluster", "node_id", "role", "timeline", "lag_bytes", "lag", "sync", "address",
         "note")]
     [ValuesOf("pgraft_node")]
+    [ValuesOf("pgraft.find_node")]
     public async Task Each_server_has_its_role_and_how_far_it_is_behind()
     {
         var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
         var primary = cluster.Servers[1];
+        Assert.Equal(2, await primary.ScalarAsync<int>("SELECT pgraft.find_node('2')"));
         await primary.ExecuteAsync("INSERT INTO probe VALUES (7)");
         await Poll.UntilAsync(
             "a commit is replayed",

@@ -122,7 +122,8 @@ internal sealed class Config(ClusterAccess cluster, Output output)
                     $"{schema}.pgraft_configure_failover({Rules.Parameters})", rules.Arguments);
             }
         }
-        else if (session.IsTrue("to_regproc($1) IS NOT NULL", $"{schema}.pgraft_change_config"))
+        else if (session.IsTrue(
+            "(SELECT extversion <> '1.2' FROM pg_extension WHERE extname = 'pgraft')"))
         {
             var json = new JsonObject(settings.Select(
                 s => KeyValuePair.Create(s.Key, (JsonNode?)s.Value)));

@@ -86,9 +86,8 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
 
     // Accepts "node 2", because messages write it so. "node2" is left alone: it may be a host's
     // name.
-    private static int NodeIdOf(Session session, string name) => (int)session.Value(
-        $"{session.Schema}.pgraft_node($1)",
-        name.Replace("node ", "", StringComparison.OrdinalIgnoreCase).Trim())!;
+    private static int NodeIdOf(Session session, string name) => session.FindNode(
+        name.Replace("node ", "", StringComparison.OrdinalIgnoreCase).Trim());
 
     // The order and the query are one statement, because the old primary ends the session after its
     // answer.

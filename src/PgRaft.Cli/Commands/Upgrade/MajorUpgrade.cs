@@ -145,7 +145,7 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
             standstill.AwaitStandbys(Standbys, Options.StallLimit);
 
             // No standby may take over from a primary that has begun to stop.
-            local.Value($"{local.Schema}.pgraft_maintenance('2 min')");
+            local.Value($"{local.Schema}.pgraft_maintenance('2 min'::interval)");
             standstill.HoldPoolers(_wait);
             _pause.Start();
             standstill.Reach(Standbys);
