@@ -83,3 +83,30 @@ CREATE FUNCTION pgraft.find_node(node text) RETURNS integer
 COMMENT ON FUNCTION pgraft.find_node(text) IS 'like pgraft_node, in a schema where users create nothing';
 REVOKE ALL ON FUNCTION pgraft.find_node(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION pgraft.find_node(text) TO pgraft_monitor;
+
+-- What a pooler has read back from its PgBouncer goes into its role's comment, so that it is known
+-- while the pooler is down too.  pgraft.add_pooler() resets it.
+
+CREATE FUNCTION pgraft.describe_pooler(pool_mode text, keeps_prepared boolean) RETURNS void
+	LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	own record;
+BEGIN
+	SELECT * INTO own FROM pgraft.poolers WHERE 'pgraft_' || name = session_user;
+	IF NOT FOUND THEN
+		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session is not that of a pooler',
+			HINT = 'A pooler that was removed must join again.';
+	ELSIF pool_mode NOT IN ('session', 'transaction', 'statement') THEN
+		RAISE invalid_parameter_value USING MESSAGE = format('pgraft: %L is not a pool mode', pool_mode);
+	ELSIF (own.pool_mode, own.keeps_prepared) IS DISTINCT FROM (pool_mode, keeps_prepared) THEN
+		EXECUTE format('COMMENT ON ROLE %I IS %L', session_user, concat_ws(' ', own.address, pool_mode, keeps_prepared));
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION pgraft.describe_pooler(text, boolean) IS 'records how the PgBouncer of the calling pooler works';
+
+CREATE OR REPLACE VIEW pgraft.poolers AS
+	SELECT p.*, (SELECT CASE pg_catalog.split_part(pg_catalog.shobj_description(oid, 'pg_authid'::name), ' ', 3)
+			WHEN 't' THEN true WHEN 'f' THEN false END
+		FROM pg_catalog.pg_roles WHERE rolname::text = 'pgraft_'::text || p.name) AS keeps_prepared
+	FROM pgraft.get_poolers() p;

@@ -4,7 +4,7 @@
 //   node            the node id of the server that it has reached
 //   copy            loads 20 MB into the table "loaded", and answers "copied"
 //   write           commits write(DRIVER), 20 ms each, until that is false; answers how often
-//   write-prepared  the same with a named prepared statement
+//   write-prepared  the same with a named prepared statement; JDBC and postgres.js go by the string
 // Npgsql runs in this process. The others are the programs in drivers/, which read "ORDER STRING".
 // Threading: one order at a time. Failure: a driver that is missing fails the test.
 using System.Diagnostics;

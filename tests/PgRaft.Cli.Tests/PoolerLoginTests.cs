@@ -209,6 +209,7 @@ public sealed class PoolerLoginTests : PoolerTest
             (session, "CALL pgraft.pause_poolers()"), (app, "CALL pgraft.pause_poolers()"),
             (app, Add), (app, "SELECT pgraft.pooler_poll('', '')"),
             (app, "SELECT pgraft.get_pooler_logins()"),
+            (app, "SELECT pgraft.describe_pooler('session', true)"),
             (app, $"SELECT pgraft.remove_pooler('{own.Name}')"),
         ];
         foreach (var (caller, sql) in calls)

@@ -9,9 +9,6 @@ class Client {
         var login = new Properties();
         login.setProperty("user", System.getenv("PGUSER"));
         login.setProperty("password", System.getenv("PGPASSWORD"));
-        if (order.equals("write")) {
-            login.setProperty("prepareThreshold", "0");
-        }
         try (var db = DriverManager.getConnection(url, login)) {
             return order.equals("node") ? node(db) : order.equals("copy") ? copy(db) : write(db);
         }

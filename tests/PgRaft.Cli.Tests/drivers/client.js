@@ -15,6 +15,13 @@ const drivers = {
       await sql.begin(async sql => pipeline(rows(), await sql.unsafe(COPY).writable()))
       return 'copied'
     },
+    write: async sql => {
+      let count = 0
+      for (let goesOn = true; goesOn; count++) {
+        goesOn = (await sql`SELECT write(${driver})`)[0].write
+      }
+      return count
+    },
   },
   'node-postgres': {
     open: async string => {

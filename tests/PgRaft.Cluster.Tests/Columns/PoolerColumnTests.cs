@@ -17,7 +17,9 @@ public sealed class PoolerColumnTests : ServerTest
 
     [Fact]
     [ValuesOf("pgraft.poolers", "name", "address", "pool_mode", "state", "paused_until")]
+    [ValuesOf("pgraft.poolers", "keeps_prepared")]
     [ValuesOf("pgraft.add_pooler")]
+    [ValuesOf("pgraft.describe_pooler")]
     [ValuesOf("pgraft.pooler_poll")]
     [ValuesOf("pgraft.remove_pooler")]
     public async Task A_pooler_is_shown_with_what_it_has_told_last()
@@ -46,6 +48,10 @@ public sealed class PoolerColumnTests : ServerTest
         await Poll.UntilAsync(
             "it is silent", () => server.RowsAsync(Shown),
             rows => rows.SequenceEqual([$"{Name}|app1:6432|session|silent|{until}"]));
+        const string Pooling = "SELECT address, pool_mode, keeps_prepared FROM pgraft.poolers";
+        Assert.Equal(["app1:6432|session|"], await server.RowsAsync(Pooling));
+        await pooler.ExecuteAsync("SELECT pgraft.describe_pooler('transaction', false)");
+        Assert.Equal(["app1:6432|transaction|False"], await server.RowsAsync(Pooling));
         Assert.True(await pooler.ScalarAsync<bool>("SELECT pgraft.remove_pooler($1)", Name));
         Assert.Empty(await server.RowsAsync(Shown));
         var error = await Assert.ThrowsAsync<PostgresException>(

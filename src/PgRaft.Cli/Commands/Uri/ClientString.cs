@@ -37,6 +37,9 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
             ? "The pooler notices a lost server. If a pooler's own host is lost: "
                 + (to.Hosts.Length == 1 ? "All its clients fail." : driver.Cost)
             : driver.Cost;
+        string? warning = to.MixesPrepared && driver.Unprepared is { } remedy
+            ? $"a pooler {Drivers.PreparedDanger}. The string cannot prevent that: {remedy}."
+            : null;
         output.Result(
             new JsonObject
             {
@@ -44,6 +47,7 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
                 ["driver"] = driver.Name,
                 ["pooled"] = to.IsPooled,
                 ["if_a_host_is_lost"] = cost,
+                ["warning"] = warning,
             },
             text);
 
@@ -51,6 +55,10 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
         if (driverName is not null || !Console.IsErrorRedirected)
         {
             output.Step("Driver", $"{driver.Name}. If a host is lost: {cost}");
+            if (warning is not null)
+            {
+                output.Step("Warning", warning);
+            }
         }
 
         return ExitCode.Done;
@@ -62,7 +70,7 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
         Session session, string database, bool prefersStandby)
     {
         var poolers = !session.HasPoolers ? [] : session.Rows("""
-            SELECT address, pool_mode FROM pgraft.poolers
+            SELECT * FROM pgraft.poolers
             ORDER BY state IN ('silent', 'not connected'), address
             """);
         return poolers is [] ? null : new(
@@ -71,6 +79,10 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
         {
             IsPooled = true,
             PoolsTransactions = poolers.All(p => (string?)p!["pool_mode"] == "transaction"),
+
+            // A pooler of release 1.3 does not tell, so the string is the one that is always safe.
+            MixesPrepared = !poolers.All(
+                p => (bool?)p!["keeps_prepared"] ?? (string?)p["pool_mode"] == "session"),
         };
     }
 

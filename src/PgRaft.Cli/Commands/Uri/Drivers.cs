@@ -21,16 +21,27 @@ internal sealed record Destination(Endpoint[] Hosts, string Database, bool Prefe
     /// <summary>The poolers share servers between sessions, so the driver must not reset a
     /// session.</summary>
     public bool PoolsTransactions { get; init; }
+
+    /// <summary>A pooler may run one client's prepared statement for another.</summary>
+    public bool MixesPrepared { get; init; }
 }
 
 /// <param name="Name">The value of --for.</param>
 /// <param name="StringOf">Builds the connection string, without user and password.</param>
 /// <param name="Cost">What clients see when a host is lost without resetting connections.</param>
-internal sealed record Driver(string Name, Func<Destination, string> StringOf, string Cost);
+/// <param name="Unprepared">How the application does without named prepared statements; null if the
+/// string sees to that.</param>
+internal sealed record Driver(
+    string Name, Func<Destination, string> StringOf, string Cost, string? Unprepared = null);
 
 internal static class Drivers
 {
     public const string Keepalives = "keepalives_idle=2&keepalives_interval=1&keepalives_count=3";
+
+    public const string PreparedDanger =
+        "can run one client's prepared statement for another, which loses commits";
+
+    private const string Psycopg = "with psycopg 3 pass prepare_threshold=None";
 
     private const string PassesOver =
         "A new connection takes 2 s longer if the lost host is tried first.";
@@ -44,7 +55,9 @@ internal static class Drivers
 
     public static readonly Driver[] All =
     [
-        new("libpq", to => UriOf(to, Role(to, "read-write"), Timeout(to), Keepalives), LibpqCost),
+        new(
+            "libpq", to => UriOf(to, Role(to, "read-write"), Timeout(to), Keepalives), LibpqCost,
+            $"switch prepared statements off in the driver; {Psycopg}"),
         new(
             "jdbc", Jdbc,
             $"{PassesOver} A client that waits for an answer waits for two hours, unless you lower "
@@ -53,24 +66,33 @@ internal static class Drivers
             "npgsql", Npgsql,
             "Every 3 s, opening a connection takes 2 s longer if the lost host is tried first, "
                 + "and a new primary may be found 3 s late. A statement fails after two minutes "
-                + "at the latest."),
+                + "at the latest.",
+            "do not call Prepare"),
         new(
             "asyncpg", to => UriOf(to, Role(to, "read-write")),
             "asyncpg does not pass over a host that is silent or starting: if it tries that "
                 + "first, new connections fail. It has no keepalives, so a client can wait "
-                + "without end. Use a pooler. This string needs asyncpg 0.28 or later."),
-        new("sqlalchemy", SqlAlchemy, LibpqCost),
+                + "without end. Use a pooler. This string needs asyncpg 0.28 or later.",
+            "pass statement_cache_size=0"),
+        new("sqlalchemy", SqlAlchemy, LibpqCost, Psycopg),
         new(
-            "pgx", to => UriOf(to, Role(to, "read-write"), Timeout(to)),
+            "pgx",
+            to => UriOf(
+                to, Role(to, "read-write"), Timeout(to),
+                to.MixesPrepared ? "default_query_exec_mode=exec" : null),
             $"{PassesOver} A statement waits for minutes, unless its context has a deadline."),
         new(
-            "postgres.js", to => UriOf(to, Role(to, "primary"), Timeout(to), "keep_alive=2"),
+            "postgres.js",
+            to => UriOf(
+                to, Role(to, "primary"), Timeout(to), "keep_alive=2",
+                to.MixesPrepared ? "prepare=false" : null),
             $"{PassesOver} Before release 4, its query fails then. A client that waits for an "
                 + $"answer gets an error after about 12 s. {SentStatement}"),
         new(
             "node-postgres", NodePostgres,
             "node-postgres takes one host, so it uses only the first pooler. It has no timeouts, "
-                + "so a client can wait without end. Run that pooler on the application's host."),
+                + "so a client can wait without end. Run that pooler on the application's host.",
+            "give queries no name"),
     ];
 
     public static Driver Find(string name) =>
@@ -101,7 +123,8 @@ internal static class Drivers
         to,
         to.IsPooled ? null
             : $"targetServerType={(to.PrefersStandby ? "preferSecondary" : "primary")}",
-        "hostRecheckSeconds=0", Timeout(to, "connectTimeout=2"), "tcpKeepAlive=true");
+        "hostRecheckSeconds=0", Timeout(to, "connectTimeout=2"), "tcpKeepAlive=true",
+        to.MixesPrepared ? "prepareThreshold=0" : null);
 
     // Npgsql refuses to ask a single host for its role. Its default command timeout of 30 s would
     // abort a COPY that waits. It has to remember the hosts' states for a moment, or each use of

@@ -119,6 +119,19 @@ internal sealed class PgBouncer : IDisposable
         }
     }
 
+    /// <summary>The administrator's settings may differ from pgraft's, also for one user or
+    /// database.</summary>
+    public Pooling ReadPooling()
+    {
+        var settings = ReadSettings();
+        return new(
+            settings["pool_mode"],
+            settings.GetValueOrDefault("max_prepared_statements", "0") != "0"
+                || _console.Show("DATABASES").Concat(_console.Show("USERS"))
+                    .Where(row => row["name"] != "pgbouncer").Append(settings)
+                    .All(row => row["pool_mode"] is "" or "session"));
+    }
+
     /// <summary>Disconnects all clients of each database in which a client waits for a lost server.
     /// PgBouncer has no command that ends a single connection to a server.</summary>
     public void DropClientsOf(Func<IPEndPoint, bool> isLost)

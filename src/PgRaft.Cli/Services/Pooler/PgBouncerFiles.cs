@@ -22,7 +22,7 @@ internal sealed class PgBouncerFiles(PoolerSettings settings, string home, Versi
     private const string RefuseStandby = "SELECT pg_catalog.pg_terminate_backend("
         + "pg_catalog.pg_backend_pid()) WHERE pg_catalog.pg_is_in_recovery()";
 
-    private static readonly Version FirstWithPreparedStatements = new(1, 21);
+    public static readonly Version FirstWithPreparedStatements = new(1, 21);
 
     private readonly string _noPassword = ReplicationLogin.VerifierOfNobody();
     private readonly SortedSet<string> _everKnown = new(StringComparer.Ordinal);

@@ -40,6 +40,13 @@ internal sealed class PoolerJoin(
         RequireVerifiable(settings, own);
         string log = isRunning ? "its log" : OwnService.Pooler.Start(pooler, settings.Port, output);
         output.Step("Pooler", $"{settings.Name}, PgBouncer {version}, {settings.PoolMode} mode");
+        if (settings.PoolMode != "session" && version < PgBouncerFiles.FirstWithPreparedStatements)
+        {
+            output.Step(
+                "Warning", $"this PgBouncer {Drivers.PreparedDanger}. Use 1.21 or later, or follow "
+                    + "\"pgraft uri --for DRIVER\" in every application.");
+        }
+
         AwaitServing(own, log);
         output.Result(
             new JsonObject

@@ -26,12 +26,14 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
     // It is never disposed of, because the servers' threads use it until the process ends.
     private static readonly AutoResetEvent Alarm = new(initialState: false);
 
+    private readonly PoolerDescription _description = new(settings);
     private volatile bool _isEnding;
     private volatile bool _wantsReload;
     private (PgBouncer Process, PgBouncerFiles Files, Route Route)? _running;
     private bool _isDrained;
     private long? _busyMs;
     private string? _lastUser;
+    private Pooling? _pooling;
 
     public static ExitCode Run(LocalServer pooler)
     {
@@ -45,7 +47,7 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
     public void Dispose()
     {
         _running?.Process.Dispose();
-        _running = null;
+        (_running, _pooling) = (null, null);
     }
 
     private void Serve()
@@ -138,6 +140,13 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
         if (route != before)
         {
             TellOf(route, before);
+        }
+
+        // A reload or the end of a pause may bring new settings. Reading them must delay no change.
+        _pooling = hasChanged || process.IsPaused ? null : _pooling;
+        if (cluster is { IsHurried: false, IsLost: false })
+        {
+            _description.Keep(_pooling ??= process.ReadPooling(), route);
         }
 
         cluster.Tell(cluster.Change is { } change ? Hold(process, route, change)
