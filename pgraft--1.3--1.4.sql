@@ -2,6 +2,20 @@
 
 -- Records of the cluster
 
+CREATE FUNCTION pgraft.get_records(prefix text DEFAULT '', linearizable boolean DEFAULT false)
+	RETURNS TABLE (name text, value text, revision bigint, changed_at timestamptz)
+	AS 'MODULE_PATHNAME', 'pgraft_get_records' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_records(text, boolean) IS 'what the program keeps for the whole cluster';
+
+CREATE FUNCTION pgraft.set_record(name text, expected_revision bigint, value text, event text DEFAULT NULL)
+	RETURNS bigint AS 'MODULE_PATHNAME', 'pgraft_set_record' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft.set_record(text, bigint, text, text) IS
+	'sets or deletes one of those records, if it has the expected revision';
+
+REVOKE ALL ON FUNCTION pgraft.get_records(text, boolean), pgraft.set_record(text, bigint, text, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.get_records(text, boolean), pgraft.set_record(text, bigint, text, text)
+	TO pgraft_admin;
+
 -- Codes of reasons, notes and findings
 
 -- Operations

@@ -56,7 +56,8 @@ typedef enum PgraftStatusCode
 	PGRAFT_NOT_FOUND = 16,		/* 02000 never leaves as an error; 22023 for a
 								 * log index out of range */
 	PGRAFT_EMPTY = 17,			/* no log record is waiting */
-	PGRAFT_PROGRESS = 18		/* the request continues; its answer follows */
+	PGRAFT_PROGRESS = 18,		/* the request continues; its answer follows */
+	PGRAFT_NOT_SUPPORTED = 19	/* a member runs a release that cannot do this */
 } PgraftStatusCode;
 
 typedef enum PgraftWorkerState
@@ -476,7 +477,9 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_SET_LOGIN_RULES = 61,	/* from one member to the leader */
 	PGRAFT_REQ_LOGIN_RULES = 62,
 	PGRAFT_REQ_LOGIN_RULES_STATUS = 63,
-	PGRAFT_REQ_READ_INSPECTION = 64
+	PGRAFT_REQ_READ_INSPECTION = 64,
+	PGRAFT_REQ_RECORDS = 65,
+	PGRAFT_REQ_SET_RECORD = 66
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

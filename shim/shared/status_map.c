@@ -45,6 +45,8 @@ pgraft_sqlstate(int32 status)
 			return ERRCODE_ADMIN_SHUTDOWN;
 		case PGRAFT_BUSY:
 			return ERRCODE_TOO_MANY_CONNECTIONS;
+		case PGRAFT_NOT_SUPPORTED:
+			return ERRCODE_FEATURE_NOT_SUPPORTED;
 		case PGRAFT_INTERNAL:
 		case PGRAFT_ABI_MISMATCH:
 			break;

@@ -12,15 +12,17 @@
  */
 #include "sql/sql.h"
 
-#define MOST_VALUES 3
+#define MOST_VALUES 5
 
 typedef enum ValueKind
 {
 	VALUE_NONE,					/* the end of the list */
+	VALUE_BOOL,
 	VALUE_INT32,
 	VALUE_INT64,
 	VALUE_TEXT,
-	VALUE_ALWAYS_NULL,			/* these two take no argument */
+	VALUE_ALWAYS_NULL,			/* these three take no argument */
+	VALUE_CALLER,
 	VALUE_ALWAYS_TRUE
 } ValueKind;
 
@@ -62,8 +64,12 @@ build_request(PgraftRequest *request, const Function *function, FunctionCallInfo
 			pgraft_reject_null(fcinfo, arg, function->values[i].name);
 		if (kind == VALUE_ALWAYS_TRUE)
 			pgraft_add_bool(request, true);
+		else if (kind == VALUE_CALLER)
+			pgraft_add_caller(request);
 		else if (kind == VALUE_ALWAYS_NULL || PG_ARGISNULL(arg))
 			pgraft_add_null(request);
+		else if (kind == VALUE_BOOL)
+			pgraft_add_bool(request, PG_GETARG_BOOL(arg));
 		else if (kind == VALUE_TEXT)
 			pgraft_add_text(request, PG_GETARG_TEXT_PP(arg));
 		else if (kind == VALUE_INT64)
@@ -165,6 +171,11 @@ FUNCTION(pgraft_get_failover_history, FAILOVER_HISTORY, READS, "get the history 
 FUNCTION(pgraft_get_zones, ZONES, READS, "get the zones", ROWS(2))
 FUNCTION(pgraft_get_login_rules_status, LOGIN_RULES_STATUS, READS, "get the state of the login rules", ROWS(3), .has_remarks = true)
 FUNCTION(pgraft_detach, DETACH, WRITES, "detach this server", RETURNS(BOOL))
+
+/* The cluster's records. */
+FUNCTION(pgraft_get_records, RECORDS, READS, "get the records", ROWS(4), TAKES(VALUE(TEXT), VALUE(BOOL)))
+FUNCTION(pgraft_set_record, SET_RECORD, WRITES, "set a record", RETURNS(NULLABLE_INT64),
+		 TAKES(ARG(TEXT, name), VALUE(INT64), VALUE(TEXT), VALUE(TEXT), VALUE(CALLER)))
 
 /* A null result means that the server can be spared, so a null argument must not give one. */
 FUNCTION(pgraft_why_needed, WHY_NEEDED, READS, "ask whether a server can be spared", RETURNS(NULLABLE_TEXT),

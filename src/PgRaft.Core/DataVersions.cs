@@ -6,6 +6,7 @@
 //   3  the failover state of a managed database
 //   4  further sections in that state
 //   5  login rules in that state
+//   6  the cluster's records in that state, and the command that changes one
 //
 // The rule that makes rolling upgrades work: a member reads all versions from OldestRead to Newest,
 // the leader writes the newest that every member reads, and a snapshot is written in the version of
@@ -32,7 +33,7 @@ public static class DataVersions
     public const int OldestShared = WithFailoverSections;
 
     /// <summary>Newest version that is read and written.</summary>
-    public const int Newest = 5 + Ahead;
+    public const int Newest = 6 + Ahead;
 
     /// <summary>The first that has the failover state.</summary>
     public const int WithFailover = 3;
@@ -42,6 +43,9 @@ public static class DataVersions
 
     /// <summary>The first in which that state has login rules.</summary>
     public const int WithLoginRules = 5;
+
+    /// <summary>The first that has the cluster's records.</summary>
+    public const int WithRecords = 6;
 
 #if PGRAFT_NEXT_VERSION
     // A build that stands for the next release in tests of upgrades (tests/PgRaft.Upgrade.Tests).

@@ -241,6 +241,7 @@ public sealed class StateMachine
             CommandType.KvCompact => Compact(change, command.Revision),
             CommandType.KvCas => CompareAndSet(change, command),
             CommandType.Failover => Replace(change, command.Value),
+            CommandType.Record => SetRecord(change, command.Value),
             _ => Finish(change, StatusCode.Ok),
         };
         _isChanging = false;
@@ -288,10 +289,21 @@ public sealed class StateMachine
             return Finish(change, StatusCode.BadArgument);
         }
 
+        next = _failover is null ? next : ClusterRecords.Keep(_failover, next);
         return next.Revision == (_failover?.Revision ?? 0) + 1
             ? Finish(change with { Matched = true, Failover = next }, StatusCode.Ok)
             : Finish(change, StatusCode.Ok);
     }
+
+    private ApplyResult SetRecord(Change change, ReadOnlySpan<byte> bytes) =>
+        _failover is null || RecordChange.Decode(bytes) is not { } wanted
+            ? Finish(change, StatusCode.BadArgument)
+            : wanted.ApplyTo(_failover, change.Index) switch
+            {
+                null => Finish(change, StatusCode.Ok),
+                { Records.AreWithinLimits: false } => Finish(change, StatusCode.TooLarge),
+                var next => Finish(change with { Matched = true, Failover = next }, StatusCode.Ok),
+            };
 
     // Compacting what is compacted already is done, not wrong: members may propose it twice.
     private ApplyResult Compact(Change change, long revision)

@@ -63,4 +63,7 @@ public enum StatusCode
 
     /// <summary>The request goes on; its answer follows.</summary>
     Progress = 18,
+
+    /// <summary>A member runs a release that cannot do this.</summary>
+    NotSupported = 19,
 }

@@ -137,7 +137,7 @@ public class CommandTests
 
     [Theory]
     [InlineData(CommandDecodeStatus.UnknownVersion, "0001")]
-    [InlineData(CommandDecodeStatus.UnknownVersion, "0601")]
+    [InlineData(CommandDecodeStatus.UnknownVersion, "0701")]
     [InlineData(CommandDecodeStatus.UnknownVersion, "ff01")]
     [InlineData(CommandDecodeStatus.UnknownType, "0100")]
     [InlineData(CommandDecodeStatus.UnknownType, "0105")]

@@ -189,6 +189,22 @@ public class GoldenTests
     }
 
     [Fact]
+    public void Records_keep_their_format()
+    {
+        var change = new RecordChange("a/b", 0, "Zoë", 1_766_000_002_000, "began", "me");
+        AssertGolden("record_v6", CommandEncoder.Record(change, default, 6));
+        Command.TryDecode(Golden("record_v6"), out var command);
+        Assert.Equal(change, RecordChange.Decode(command.Value));
+
+        Command.TryDecode(Golden("failover_logins_v5"), out command);
+        byte[] whole = [.. command.Value, .. Golden("records_section_v6")];
+        Assert.True(FailoverStateFormat.TryDecode(command.Value, out var before));
+        Assert.Equal(whole, FailoverStateFormat.Encode(change.ApplyTo(before, 40)!));
+        Assert.True(FailoverStateFormat.TryDecode(whole, out var after));
+        Assert.Equal(whole, FailoverStateFormat.Encode(after));
+    }
+
+    [Fact]
     public void Snapshot_with_failover_state()
     {
         var restored = Machines.Restored(Golden("snapshot_v3"));

@@ -77,7 +77,7 @@ public sealed class MixedClusterTests : ServerTest
         var cluster = await MixedAsync();
         var leader = await LedByAsync(cluster, 2);
         await FoundAsync(
-            leader, "data version", "5|notice|an older one is still in use: node 1: reads 5");
+            leader, "data version", "6|notice|an older one is still in use: node 1: reads 6");
         await leader.PutAsync("while", "mixed");
         await cluster.AgreedStateAsync();
 
@@ -87,7 +87,7 @@ public sealed class MixedClusterTests : ServerTest
         await MoveAsync(cluster[3], Releases.Next);
         await MoveAsync(cluster[Old], Releases.Next);
         leader = await cluster.LeaderAsync();
-        await FoundAsync(leader, "data version", "6||");
+        await FoundAsync(leader, "data version", "7||");
         await leader.PutAsync("when", "all are new");
         await cluster.AgreedStateAsync();
 
@@ -98,7 +98,7 @@ public sealed class MixedClusterTests : ServerTest
         await back.StartAsync();
         await back.WaitForStateAsync("ERROR");
         await back.WaitForLogAsync(
-            "log entry \\d+ has version 6, but this pgraft reads only versions up to 5");
+            "log entry \\d+ has version 7, but this pgraft reads only versions up to 6");
         await MoveAsync(back, Releases.Next);
         await cluster.AgreedStateAsync();
     }
@@ -118,8 +118,8 @@ public sealed class MixedClusterTests : ServerTest
                 + $"SELECT pgraft_add_node(2, '127.0.0.1', {old.RaftPort})"));
 
         Assert.Equal("55000", error.SqlState);
-        const string Why = "node 2 \\(pgraft 1.4\\) reads data up to version 5, "
-            + "but node 1 \\(pgraft 1.5\\) has version 6";
+        const string Why = "node 2 \\(pgraft 1.4\\) reads data up to version 6, "
+            + "but node 1 \\(pgraft 1.5\\) has version 7";
         Assert.Matches(Why, error.Detail);
         Assert.Matches($"node 1 is refused, connecting from .*{Why}", old.Log());
         Assert.Equal(1L, await cluster[1].ScalarAsync<long>("SELECT count(*) FROM pgraft.nodes"));
@@ -206,7 +206,7 @@ public sealed class MixedClusterTests : ServerTest
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{id}|True|{(isOld ? Releases.NowVersion : Releases.NextVersion)}|{protocol}|"
-                + $"{(isOld ? 5 : 6)}");
+                + $"{(isOld ? 6 : 7)}");
     }
 
     private static Task<IReadOnlyList<string>> FindingsAsync(TestServer server, string name)

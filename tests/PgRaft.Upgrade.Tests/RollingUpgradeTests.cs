@@ -62,7 +62,7 @@ public sealed class RollingUpgradeTests : ServerTest
 
         var last = await cluster.LeaderAsync();
         Assert.Equal(
-            ["data version|6|", "extension|1.5|", "versions|1.5|"],
+            ["data version|7|", "extension|1.5|", "versions|1.5|"],
             await Poll.UntilAsync(
                 "the upgrade shows as finished", () => last.RowsAsync(steps.Check),
                 rows => rows.All(row => row.EndsWith('|')), Patience));

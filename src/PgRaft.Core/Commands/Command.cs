@@ -10,6 +10,7 @@
 //   5 KvCas      u16 key_bytes | u32 value_bytes | i64 expected_mod_revision (0 = no key)
 //                | key | value
 //   6 Failover   the next state (FailoverStateFormat); since version 3
+//   7 Record     a RecordChange; since version 6
 //
 // Version 1 is read and no longer written: it had no request id, no expected term and no KvCas.
 // Which version is written: DataVersions.
@@ -44,7 +45,7 @@ public readonly ref struct Command
     public ReadOnlySpan<byte> Key { get; private init; }
 
     /// <summary>The value of a put or compare-and-set, the data of an opaque command, or the bytes
-    /// of a failover state; else empty.</summary>
+    /// of a failover state or of a record's change; else empty.</summary>
     public ReadOnlySpan<byte> Value { get; private init; }
 
     /// <summary>Lease a put attaches the key to; 0 = none, never negative.</summary>
@@ -89,8 +90,8 @@ public readonly ref struct Command
             return CommandDecodeStatus.Truncated;
         if (!RequestId.TryRead(bytes[FirstHeaderBytes..], out var id))
             return CommandDecodeStatus.OutOfRange;
-        var status = type == CommandType.Failover
-            ? DecodeFailover(bytes[0], bytes[HeaderBytes..], ref command)
+        var status = type is CommandType.Failover or CommandType.Record
+            ? DecodeFailover(type, bytes[0], bytes[HeaderBytes..], ref command)
             : Decode(type, bytes[HeaderBytes..], ref command);
         if (status == CommandDecodeStatus.Ok)
             command = command with { Id = id };
@@ -116,13 +117,14 @@ public readonly ref struct Command
         };
 
     private static CommandDecodeStatus DecodeFailover(
-        int version, ReadOnlySpan<byte> body, ref Command command)
+        CommandType type, int version, ReadOnlySpan<byte> body, ref Command command)
     {
-        if (version < DataVersions.WithFailover)
+        bool isRecord = type == CommandType.Record;
+        if (version < (isRecord ? DataVersions.WithRecords : DataVersions.WithFailover))
             return CommandDecodeStatus.UnknownType;
         if (body.Length > FailoverStateFormat.MaxBytes)
             return CommandDecodeStatus.ValueTooLarge;
-        command = new Command { Type = CommandType.Failover, Value = body };
+        command = new Command { Type = type, Value = body };
         return CommandDecodeStatus.Ok;
     }
 

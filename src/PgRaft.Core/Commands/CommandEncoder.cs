@@ -3,6 +3,7 @@
 // the log. Threading: pure.
 using System.Buffers.Binary;
 using System.Globalization;
+using System.Text;
 
 using PgRaft.Core.Failover;
 using PgRaft.Core.Requests;
@@ -122,10 +123,38 @@ public static class CommandEncoder
     public static byte[] Failover(FailoverState next, int version)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(version, DataVersions.WithFailover);
-        byte[] state = FailoverStateFormat.Encode(next, version);
+        byte[] state = FailoverStateFormat.Encode(
+            next with { Records = ClusterRecords.None }, version);
         var body = Begin(CommandType.Failover, default, version, state.Length, out byte[] command);
         state.CopyTo(body);
         return command;
+    }
+
+    /// <summary>Encodes a change of one of the cluster's records.</summary>
+    /// <param name="change">Its event is cut to the length that the history has.</param>
+    /// <param name="id">Whose request it is.</param>
+    /// <param name="version">Data version to write, at least 6.</param>
+    /// <exception cref="PgraftException"><see cref="StatusCode.BadArgument"/> for an empty name or
+    /// a negative revision, <see cref="StatusCode.TooLarge"/> beyond a limit.</exception>
+    public static byte[] Record(RecordChange change, RequestId id, int version)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(version, DataVersions.WithRecords);
+        CheckNotNegative("expected_revision", change.Expected ?? 0);
+        CheckText("name", change.Name, ClusterRecords.MostNameBytes);
+        CheckText("value", change.Value ?? "", ClusterRecords.MostValueBytes);
+        byte[] bytes = change.Name.Length > 0
+            ? change.Encode()
+            : throw new PgraftException(StatusCode.BadArgument, "name must not be empty");
+        bytes.CopyTo(Begin(CommandType.Record, id, version, bytes.Length, out byte[] command));
+        return command;
+    }
+
+    private static void CheckText(string what, string text, int limit)
+    {
+        if (Encoding.UTF8.GetByteCount(text) is var length && length > limit)
+        {
+            throw TooLarge(what, length, limit);
+        }
     }
 
     private static byte[] Put(

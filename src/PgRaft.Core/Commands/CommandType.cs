@@ -25,6 +25,9 @@ public enum CommandType
 
     /// <summary>Replaces the failover state by the one that follows it.</summary>
     Failover = 6,
+
+    /// <summary>Changes one of the cluster's records.</summary>
+    Record = 7,
 }
 
 /// <summary>Why bytes are, or are not, a command.</summary>

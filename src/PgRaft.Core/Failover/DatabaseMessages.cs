@@ -187,6 +187,10 @@ public sealed record DatabaseReport
 
     /// <summary>Of a read replica: where it would listen after a recovery; 0 = not known.</summary>
     public int RaftPort { get; init; }
+
+    /// <summary>Of a read replica: the revision of the records that it has; null = it runs release
+    /// 1.3, and cannot read any.</summary>
+    public long? RecordsRevision { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in

@@ -27,6 +27,9 @@ public enum EventKind
 
     /// <summary>Commits have less protection than the rules ask for, or all of it again.</summary>
     Protection = 6,
+
+    /// <summary>The program tells of one of its operations.</summary>
+    Operation = 7,
 }
 
 /// <summary>A change of the primary, of the rules or of maintenance.</summary>

@@ -8,6 +8,8 @@
 //   6 and 7: SettingsSections
 //   u8 8 | u8 count | u16 node_id…                                         read replicas
 //   u8 9 | i64 revision | 2 × (u16 bytes | UTF-8)                          login rules, since 5
+//   u8 10 | i64 revision | u16 count | record… | u8 count | event…         records, since 6
+//   record text name | u16 bytes | UTF-8 value | i64 revision | i64 changed_ms
 //   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
 //          | u64 to_lsn | i64 pause_ms (-1 = not known) | text cause | text ordered_by
 //   text   u8 bytes | UTF-8
@@ -26,6 +28,7 @@ internal static class FailoverSections
     private const byte Witnesses = 5;
     private const byte Replicas = 8;
     private const byte Logins = 9;
+    private const byte Records = 10;
     private const byte AutomaticStandbys = 1;
     private const byte ChosenFailoverAfter = 2;
 
@@ -80,6 +83,12 @@ internal static class FailoverSections
             bytes.LongText(state.Logins.Hba);
             bytes.LongText(state.Logins.Ident);
         }
+
+        if (state.Records.Revision > 0)
+        {
+            bytes.Byte(Records);
+            Write(bytes, state.Records);
+        }
     }
 
     public static FailoverState Read(ref ByteReader reader, FailoverState state)
@@ -107,6 +116,7 @@ internal static class FailoverSections
             Logins = reader.Skips(Logins)
                 ? new(reader.Int64(1), reader.LongText(), reader.LongText())
                 : LoginRules.None,
+            Records = reader.Skips(Records) ? ReadRecords(ref reader) : ClusterRecords.None,
         };
     }
 
@@ -134,6 +144,36 @@ internal static class FailoverSections
     }
 
     public static int ReadId(ref ByteReader reader) => reader.UInt16(Limits.MinNodeId);
+
+    private static void Write(ByteWriter bytes, ClusterRecords records)
+    {
+        bytes.Int64(records.Revision);
+        bytes.UInt16(records.All.Count);
+        foreach (var record in records.All)
+        {
+            bytes.Text(record.Name);
+            bytes.LongText(record.Value);
+            bytes.Int64(record.Revision);
+            bytes.Int64(record.ChangedMs);
+        }
+
+        WriteAll(bytes, records.Events, Write);
+    }
+
+    private static ClusterRecords ReadRecords(ref ByteReader reader)
+    {
+        var (revision, count) = (reader.Int64(1), reader.UInt16(0));
+        reader.Require(count <= ClusterRecords.MostRecords);
+        var all = new ClusterRecord[reader.HasFailed ? 0 : count];
+        for (int i = 0; i < all.Length; i++)
+        {
+            all[i] = new(
+                reader.Text(ClusterRecords.MostNameBytes), reader.LongText(), reader.Int64(1),
+                Math.Min(reader.Int64(0), FailoverState.PausedIndefinitely));
+        }
+
+        return new(revision, all, ReadAll(ref reader, FailoverState.MostEvents, ReadEvent, 0));
+    }
 
     private static void Write(ByteWriter bytes, Resumption resumption)
     {
@@ -172,7 +212,7 @@ internal static class FailoverSections
     {
         Number = reader.Int64(1),
         AtMs = Math.Min(reader.Int64(0), FailoverState.PausedIndefinitely),
-        Kind = (EventKind)reader.Byte((byte)EventKind.Protection),
+        Kind = (EventKind)reader.Byte((byte)EventKind.Operation),
         Epoch = reader.Int64(1),
         From = reader.UInt16(0),
         To = reader.UInt16(0),

@@ -154,6 +154,17 @@ public sealed record FailoverState
     /// <summary>The number of the event whose pause of writes is not over; 0 = none.</summary>
     public long OpenEvent { get; init; }
 
+    /// <summary>What the program keeps for the whole cluster. It changes without
+    /// <see cref="Revision"/>, and no decision reads it.</summary>
+    public ClusterRecords Records { get; init; } = ClusterRecords.None;
+
+    /// <summary>The events that people see, with those of operations, oldest first.</summary>
+    public IReadOnlyList<FailoverEvent> AllEvents =>
+        [.. Events.Concat(Records.Events).OrderBy(e => e.Number)];
+
+    /// <summary>The number of the newest of all events; 0 = there is none.</summary>
+    public long LastEventNumber => AllEvents is [.., var last] ? last.Number : 0;
+
     /// <summary>How long a member may be without a leader before it acts on that. An election is
     /// over by then.</summary>
     public int WithoutLeaderMs => Math.Max(FailoverAfterMs, 3000);

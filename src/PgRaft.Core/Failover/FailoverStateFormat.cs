@@ -17,8 +17,11 @@ namespace PgRaft.Core.Failover;
 /// <summary>Encodes and decodes <see cref="FailoverState"/>.</summary>
 public static class FailoverStateFormat
 {
-    /// <summary>No encoded state is longer.</summary>
+    /// <summary>No encoded state is longer without its records.</summary>
     public const int MaxBytes = 256 * 1024;
+
+    /// <summary>The same with its records, as a snapshot has it.</summary>
+    public const int MaxBytesWithRecords = 2 * MaxBytes;
 
     /// <summary>Timelines that a history can have: a failover every day for ten years.</summary>
     public const int MostTimelines = 4000;

@@ -2,7 +2,7 @@
 //
 // pg_upgrade makes a database with another system identifier and a new first timeline, which the
 // old state would take for a stranger's. So all that is about WAL and about other members is
-// replaced. The rules, settings, login rules, history and keys stay.
+// replaced. The rules, settings, login rules, history, records and keys stay.
 // Threading: immutable. Failure: none.
 namespace PgRaft.Core.Failover;
 
@@ -48,7 +48,7 @@ public sealed record UpgradedState(int NodeId, ulong SystemId, string Cause, lon
             .. old.Events.TakeLast(FailoverState.MostEvents - 1),
             new FailoverEvent
             {
-                Number = old.Events.Count == 0 ? 1 : old.Events[^1].Number + 1,
+                Number = old.LastEventNumber + 1,
                 AtMs = UnixMs,
                 Kind = EventKind.Maintenance,
                 Epoch = old.Epoch + 1,

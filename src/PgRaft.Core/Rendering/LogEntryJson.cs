@@ -46,7 +46,7 @@ public static class LogEntryJson
     /// <returns>Types: <c>noop</c>; <c>configuration</c> (data); <c>opaque</c> (data);
     /// <c>kv_put</c> (key, value, lease_id); <c>kv_delete</c> (key); <c>kv_compact</c> (revision);
     /// <c>kv_cas</c> (key, expected_mod_revision, value); <c>failover</c> (revision, epoch, phase,
-    /// primary); <c>unknown</c> (reason, data) for bytes
+    /// primary); <c>record</c> (name, but never the value); <c>unknown</c> (reason, data) for bytes
     /// that are no command. Commands with a request id also have <c>request</c>, as
     /// session/slot/sequence.</returns>
     public static string Render(
@@ -131,6 +131,10 @@ public static class LogEntryJson
             case CommandType.Failover when FailoverStateFormat.TryDecode(
                 command.Value, out var state):
                 WriteFailover(json, state);
+                break;
+            case CommandType.Record:
+                json.WriteString("type", "record");
+                json.WriteString("name", RecordChange.Decode(command.Value)?.Name);
                 break;
             default:
                 json.WriteString("type", "unknown");

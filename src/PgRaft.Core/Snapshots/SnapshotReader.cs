@@ -55,7 +55,7 @@ public static class SnapshotReader
         uint length = reader.ReadUInt32();
         if (length == 0)
             return null;
-        if (length > FailoverStateFormat.MaxBytes)
+        if (length > FailoverStateFormat.MaxBytesWithRecords)
             reader.Fail("the failover state is too long");
         byte[] bytes = new byte[length];
         reader.Read(bytes);

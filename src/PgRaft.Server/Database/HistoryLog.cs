@@ -26,7 +26,7 @@ internal sealed class HistoryLog(ILogger logger, long startMs, long startEpoch)
             return;
         }
 
-        foreach (var change in state.Events)
+        foreach (var change in state.AllEvents)
         {
             bool isNew = change.Number > _loggedNumber || change.Number == _openNumber;
             bool isMissed = change.From != 0 && change.Epoch > startEpoch;
@@ -37,7 +37,7 @@ internal sealed class HistoryLog(ILogger logger, long startMs, long startEpoch)
         }
 
         (_last, _openNumber) = (state, state.OpenEvent);
-        _loggedNumber = state.Events is [.., var newest] ? newest.Number : 0;
+        _loggedNumber = state.LastEventNumber;
     }
 
     private void Write(FailoverEvent change)

@@ -60,6 +60,7 @@ internal sealed class ReplicaLink(MemberCall call, NodeOptions options)
             Take(Encoding.UTF8.GetString(DurableFile.Read(MembersPath) ?? []));
         }
 
+        report = report with { RecordsRevision = _state?.Records.Revision ?? 0 };
         var asked = _leader ?? _members[_next++ % _members.Length];
         (_leader, _next) = (null, _next % _members.Length);
         var reply = await AskAsync(asked, report, token).ConfigureAwait(false);

@@ -280,7 +280,8 @@ internal sealed class NodeHost : IAsyncDisposable
             orders,
             new SettingsRequests(node, leader, orders, router),
             new LoginRequests(node, leader, () => _databaseMember, orders, router),
-            replicas);
+            replicas,
+            new RecordRequests(node, leader, proposals, router, identity));
         return new RequestDispatcher(
             routes.ToHandlers(),
             _counters,

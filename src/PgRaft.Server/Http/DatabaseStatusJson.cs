@@ -35,7 +35,7 @@ internal static class DatabaseStatusJson
         json.WriteNumber("failover_after_ms", state.FailoverAfterMs);
         json.WriteString(
             "maintenance_until", database.IsPaused ? TimeOf(state.PausedUntilMs) : null);
-        WriteHistory(json, state.Events);
+        WriteHistory(json, state.AllEvents);
         json.WriteEndObject();
     }
 

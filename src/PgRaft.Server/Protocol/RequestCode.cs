@@ -61,4 +61,6 @@ internal enum RequestCode
     LoginRules = 62,
     LoginRulesStatus = 63,
     ReadInspection = 64,
+    Records = 65,
+    SetRecord = 66,
 }

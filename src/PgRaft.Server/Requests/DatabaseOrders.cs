@@ -139,18 +139,7 @@ internal sealed class DatabaseOrders(
         int nodeId = context.IsForwarded ? context.SenderId : identity.NodeId;
         var orders = new DatabaseOperator(leader, $"{role ?? "an unknown role"} on node {nodeId}");
         await router.ExecuteAsync(context, response, () => order(orders)).ConfigureAwait(false);
-        try
-        {
-            // So that this server's views show what its caller has just been told.
-            if (!context.IsForwarded)
-            {
-                await router.ReadBarrierAsync(context).ConfigureAwait(false);
-            }
-        }
-        catch (PgraftException)
-        {
-            // The order is carried out all the same.
-        }
+        await router.CatchUpAsync(context).ConfigureAwait(false);
     }
 
     // The primary's worker ends in a switchover, and a request that it had would have no answer.

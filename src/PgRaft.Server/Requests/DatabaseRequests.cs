@@ -126,7 +126,7 @@ internal sealed class DatabaseRequests(
     public ValueTask GetHistoryAsync(RequestContext context, ResponseBuilder response)
     {
         context.Arguments(0).End();
-        var events = leader.RequireManaged().Events;
+        var events = leader.RequireManaged().AllEvents;
         response.Rows(11);
         foreach (var change in events)
         {

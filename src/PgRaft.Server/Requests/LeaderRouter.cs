@@ -52,6 +52,23 @@ internal sealed class LeaderRouter(IRaftNode node, LeadershipWatch watch, Cluste
         }
     }
 
+    /// <summary>Follows a change, so that this server shows what its caller has just been told.
+    /// </summary>
+    public async ValueTask CatchUpAsync(RequestContext context)
+    {
+        try
+        {
+            if (!context.IsForwarded)
+            {
+                await ReadBarrierAsync(context).ConfigureAwait(false);
+            }
+        }
+        catch (PgraftException)
+        {
+            // The change is made all the same.
+        }
+    }
+
     // A failure that certainly changed nothing is returned; any other is thrown.
     private async ValueTask<PgraftException?> TryAsync(
         RequestContext context, ResponseBuilder response, NodeStatus seen, Func<ValueTask> local)

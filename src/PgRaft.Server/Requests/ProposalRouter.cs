@@ -323,6 +323,7 @@ internal sealed class ProposalRouter(
                 "Another leader has been elected since. The write was not done and will not be."),
             StatusCode.NotFound => new PgraftException(
                 StatusCode.NotFound, "the request is too old to be repeated safely"),
+            StatusCode.TooLarge => RecordRequests.Full(),
             _ => new PgraftException(status, "the state machine refused the command"),
         };
     }

@@ -59,7 +59,7 @@ internal sealed class ReplicaRequests(IRaftNode node, DatabaseLeader leader, Dat
         }
 
         // A leader that was replaced must not give it an older state than it has.
-        if (report.Revision != leader.State?.Revision)
+        if (!Has(report, leader.State))
         {
             await node.ReadBarrierAsync(token).ConfigureAwait(false);
         }
@@ -67,8 +67,15 @@ internal sealed class ReplicaRequests(IRaftNode node, DatabaseLeader leader, Dat
         var (state, answer) = leader.AnswerReplica(report);
         return new ReplicaAnswer(
             null, ReplicaLink.TextOf(members), answer,
-            answer is null || state!.Revision == report.Revision
+            answer is null || Has(report, state)
                 ? null
-                : FailoverStateFormat.Encode(state, node.DataVersion));
+                : FailoverStateFormat.Encode(ReadableBy(report, state!), node.DataVersion));
     }
+
+    private static bool Has(DatabaseReport report, FailoverState? state) =>
+        report.Revision == state?.Revision
+        && (report.RecordsRevision is null || report.RecordsRevision == state.Records.Revision);
+
+    private static FailoverState ReadableBy(DatabaseReport report, FailoverState state) =>
+        report.RecordsRevision is null ? state with { Records = ClusterRecords.None } : state;
 }

@@ -18,7 +18,7 @@ internal enum RequestOutcome
 
 internal sealed class RequestMeters
 {
-    private const int Codes = 64;
+    private const int Codes = 96;
     private const int Outcomes = 3;
 
     private readonly Meter[] _counts =

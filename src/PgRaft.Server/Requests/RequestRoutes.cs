@@ -28,7 +28,8 @@ internal enum RequestKind
 internal sealed record RequestRoutes(
     ClusterRequests Cluster, LogRequests Log, KvRequests Kv, RecoveryRequests Recovery,
     HealthRequests Health, DatabaseRequests Database, DatabaseOrders Orders,
-    SettingsRequests Settings, LoginRequests Logins, ReplicaRequests Replicas)
+    SettingsRequests Settings, LoginRequests Logins, ReplicaRequests Replicas,
+    RecordRequests Records)
 {
     private static readonly Dictionary<RequestCode, Route> Table = new()
     {
@@ -89,6 +90,8 @@ internal sealed record RequestRoutes(
         [RequestCode.LoginRules] = new(h => h.Logins.GetAsync),
         [RequestCode.LoginRulesStatus] = new(h => h.Logins.GetStatusAsync, Forwardable),
         [RequestCode.AddReplica] = new(h => h.Replicas.AddAsync, Write | Forwardable),
+        [RequestCode.Records] = new(h => h.Records.GetAsync),
+        [RequestCode.SetRecord] = new(h => h.Records.SetAsync, Write | Forwardable),
     };
 
     public static bool Is(RequestCode code, RequestKind kind) =>

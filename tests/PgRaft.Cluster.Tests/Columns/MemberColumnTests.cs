@@ -146,7 +146,7 @@ public sealed class MemberColumnTests : ServerTest, IAsyncLifetime
                 "SELECT node_id, address, port, version = pgraft_get_version(), protocol, "
                 + "data_version, last_error FROM pgraft.endpoint_health ORDER BY node_id"),
             rows => rows.SequenceEqual(_cluster.Servers.Select(s => string.Create(
-                CultureInfo.InvariantCulture, $"{s.NodeId}|127.0.0.1|{s.RaftPort}|True|2|5|"))));
+                CultureInfo.InvariantCulture, $"{s.NodeId}|127.0.0.1|{s.RaftPort}|True|2|6|"))));
 
         await dead.KillAsync();
 

@@ -55,6 +55,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft_set_config(''work_mem'', ''8MB'')'), ('pgraft_begin_restart()'), ('pgraft.get_config()'),
 	('pgraft.get_config_status()'), ('pgraft.get_restart()'),
 	('pgraft.hold_restart(true, true)'),
+	('pgraft.get_records()'), ('pgraft.set_record(''name'', 0, ''value'')'),
 	('pgraft.change_login_rules(''load'', NULL, NULL, NULL)'), ('pgraft.get_login_rules()'),
 	('pgraft.get_login_rules_status()'), ('pgraft_add_login_rule(NULL)'), ('pgraft.inspect_host()'),
 	('pgraft_commit_token()'), ('pgraft_commit_outcome(''none'')'), ('pgraft_detach()');

@@ -214,11 +214,12 @@ public sealed class LeaderState
         };
     }
 
-    // Notes when the state has changed.
+    // Notes when the state has changed. A change of its records must restart no time limit.
     private void Follow(FailoverState? state, long nowMs)
     {
-        if (ReferenceEquals(_state, state))
+        if (_state?.Revision == state?.Revision)
         {
+            _state = state;
             return;
         }
 

@@ -99,10 +99,8 @@ public sealed class MemberState
     public MemberOrder Step(in MemberInput input, long nowMs)
     {
         _primary.NoteChanges(input, _state, Answer);
-        if (!ReferenceEquals(input.State, _state))
-        {
-            (_state, _stateSinceMs) = (input.State, nowMs);
-        }
+        _stateSinceMs = input.State?.Revision == _state?.Revision ? _stateSinceMs : nowMs;
+        _state = input.State;
 
         var move = _failure is null
             ? Next(input, nowMs)
