@@ -16,7 +16,144 @@ REVOKE ALL ON FUNCTION pgraft.get_records(text, boolean), pgraft.set_record(text
 GRANT EXECUTE ON FUNCTION pgraft.get_records(text, boolean), pgraft.set_record(text, bigint, text, text)
 	TO pgraft_admin;
 
--- Codes of reasons, notes and findings
+-- Codes of reasons, notes and findings.  A function's columns cannot change, and users' views may depend
+-- on the old functions, so each gets a second declaration.
+
+CREATE FUNCTION pgraft.get_coded_cluster() RETURNS TABLE (
+	node_id integer, role text, timeline integer, lag_bytes bigint, lag_microseconds bigint,
+	sync text, address text, note text, note_code text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_cluster' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_coded_cluster() IS 'like pgraft.get_cluster, with a code';
+
+CREATE FUNCTION pgraft.get_coded_database() RETURNS TABLE (
+	state text, takes_writes boolean, reason text, primary_id integer, survives text,
+	survives_servers integer, needed_zones text, reason_code text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_database' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_coded_database() IS 'like pgraft.get_database, with a code';
+
+CREATE FUNCTION pgraft.get_coded_restart() RETURNS TABLE (
+	state text, reason text, reason_code text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_restart' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_coded_restart() IS 'like pgraft.get_restart, with a code';
+
+CREATE FUNCTION pgraft.get_coded_findings() RETURNS TABLE (
+	subject text, value text, severity text, finding text, advice text, code text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_findings' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_coded_findings() IS 'like pgraft.get_findings, with a code';
+
+DO $$
+DECLARE
+	name text;
+	role text;
+BEGIN
+	FOREACH name IN ARRAY ARRAY['cluster', 'database', 'restart', 'findings'] LOOP
+		EXECUTE pg_catalog.format('REVOKE ALL ON FUNCTION pgraft.get_coded_%s() FROM PUBLIC', name);
+		FOR role IN SELECT CASE a.grantee WHEN 0::oid THEN 'PUBLIC' ELSE a.grantee::regrole::text END
+			FROM pg_catalog.pg_proc p, pg_catalog.aclexplode(p.proacl) a
+			WHERE p.oid = pg_catalog.format('pgraft.get_%s()', name)::regprocedure::oid
+		LOOP
+			EXECUTE pg_catalog.format('GRANT EXECUTE ON FUNCTION pgraft.get_coded_%s() TO %s', name, role);
+		END LOOP;
+	END LOOP;
+END
+$$;
+
+CREATE OR REPLACE VIEW pgraft.cluster AS
+	SELECT node_id, role, timeline, lag_bytes,
+		lag_microseconds::float8 * interval '1 microsecond' AS lag, sync, address, note,
+		(SELECT z.zone FROM pgraft.get_zones() z WHERE z.node_id = c.node_id) AS zone, note_code
+	FROM pgraft.get_coded_cluster() c;
+
+CREATE OR REPLACE VIEW pgraft.database AS
+	SELECT state, takes_writes, reason, primary_id, survives, survives_servers,
+		pg_catalog.string_to_array(needed_zones, ',') AS needed_zones, reason_code
+	FROM pgraft.get_coded_database();
+
+CREATE OR REPLACE VIEW pgraft.restart AS SELECT * FROM pgraft.get_coded_restart();
+
+CREATE OR REPLACE VIEW pgraft.settings_check AS
+	WITH findings AS MATERIALIZED (SELECT * FROM pgraft.get_coded_findings()),
+		settings AS (SELECT name FROM pg_catalog.pg_settings WHERE name LIKE 'pgraft.%')
+	SELECT s.name, pg_catalog.current_setting(s.name) AS value, f.severity, f.finding, f.advice, f.code
+	FROM settings s LEFT JOIN findings f ON f.subject = s.name
+	UNION ALL
+	SELECT subject, value, severity, finding, advice, code FROM findings
+	WHERE subject NOT IN (SELECT name FROM settings)
+	UNION ALL
+	SELECT 'extension', e.extversion,
+		CASE WHEN e.extversion <> l.version THEN 'warning' END,
+		CASE WHEN e.extversion <> l.version THEN 'the library has version ' || l.version END,
+		CASE WHEN e.extversion <> l.version THEN 'Run ALTER EXTENSION pgraft UPDATE in this database.' END,
+		CASE WHEN e.extversion <> l.version THEN 'extension' END
+	FROM pg_catalog.pg_extension e, @extschema@.pgraft_get_version() AS l(version)
+	WHERE e.extname = 'pgraft';
+
+-- A user's operator in the extension's schema could fit these views' numbers better than PostgreSQL's.
+
+CREATE OR REPLACE VIEW pgraft.failover AS
+	SELECT epoch, phase, primary_id, successor_id, mode, standbys,
+		failover_after_ms::float8 * interval '1 millisecond' AS failover_after,
+		pg_catalog.to_timestamp(maintenance_until_ms::numeric / 1000.0) AS maintenance_until, max_lag_bytes,
+		standbys_in_force, standbys_automatic
+	FROM pgraft.get_failover_state();
+
+CREATE OR REPLACE VIEW pgraft.failover_history AS
+	SELECT number, at, kind, epoch, from_node, to_node, cause, ordered_by,
+		from_lsn::pg_catalog.pg_lsn, to_lsn::pg_catalog.pg_lsn,
+		pause_ms::float8 * interval '1 millisecond' AS pause
+	FROM pgraft.get_failover_history();
+
+-- A standby that only lacks a slot gets reads too.
+
+CREATE OR REPLACE FUNCTION pgraft.pooler_poll(state text, known_logins text) RETURNS json
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	is_primary boolean := NOT pg_is_in_recovery();
+	now_ms bigint := extract(epoch FROM clock_timestamp()) * 1000;
+	change bigint;
+	servers json;
+	logins json;
+	digest text;
+BEGIN
+	IF NOT EXISTS (SELECT FROM pg_authid WHERE rolname = session_user AND rolcanlogin
+			AND starts_with(rolname, 'pgraft_pooler_') AND pg_has_role(oid, to_regrole('pgraft_join'), 'MEMBER')) THEN
+		RAISE insufficient_privilege USING MESSAGE = 'pgraft: this session is not that of a pooler',
+			HINT = 'A pooler that was removed must join again.';
+	END IF;
+	PERFORM set_config('application_name', 'pgraft pooler: ' || state, false);
+	IF is_primary THEN
+		SELECT max(until) INTO change FROM (
+			SELECT usesysid, substring(application_name FROM '^pgraft change until ([0-9]{13})$')::bigint AS until
+			FROM pg_stat_get_activity(NULL) WHERE starts_with(application_name, 'pgraft change')) announced
+		WHERE until BETWEEN now_ms AND now_ms + 65000 AND pg_has_role(usesysid, 'pgraft_admin', 'MEMBER');
+	END IF;
+	IF known_logins IS NOT NULL THEN
+		BEGIN
+			PERFORM set_config('pgraft.request_timeout', '200', true);
+			SELECT json_agg(c) INTO servers
+			FROM (SELECT node_id, address, role, note IS NULL OR note_code = 'lacks_slots' AS is_well
+				FROM pgraft.cluster) c;
+		EXCEPTION WHEN OTHERS THEN
+			NULL;				-- No leader has answered, and the pooler keeps its list.
+		END;
+		IF is_primary THEN
+			-- The digest stands for all that the logins are made from, in the same snapshot, and costs
+			-- far less.  It has no password in it.  After a failover a transaction id can come again.
+			WITH present AS MATERIALIZED (SELECT encode(sha256(
+				pg_read_binary_file(current_setting('pgraft.tls_ca_file')) || convert_to(concat_ws(' ',
+					split_part(current_setting('pgraft.role'), ':', 1),
+					(SELECT sum(hashtextextended(concat_ws(' ', oid, xmin, rolvaliduntil > now()), 0)) FROM pg_authid),
+					(SELECT sum(hashtextextended(concat_ws(' ', roleid, member), 0)) FROM pg_auth_members),
+					(SELECT sum(hashtextextended(concat_ws(' ', oid, xmin), 0)) FROM pg_database)), 'UTF8')), 'hex') AS value)
+			SELECT value, CASE WHEN value <> known_logins THEN pgraft.get_pooler_logins() END
+			INTO digest, logins FROM present;
+		END IF;
+	END IF;
+	RETURN json_build_object('is_primary', is_primary, 'change', change, 'loaded', pg_conf_load_time(),
+		'epoch', substring(current_setting('pgraft.role', true) FROM '^[0-9]{1,18}')::bigint,
+		'servers', servers, 'digest', digest, 'logins', logins);
+END
+$$;
 
 -- Operations
 

@@ -22,7 +22,7 @@
 
 #include <stdint.h>
 
-#define PGRAFT_ABI_VERSION			22u
+#define PGRAFT_ABI_VERSION			24u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -132,6 +132,7 @@ typedef struct PgraftFinding
 	const char *severity;		/* notice, warning or critical */
 	const char *text;
 	const char *advice;
+	const char *code;			/* NULL = the subject, if that has only this finding */
 } PgraftFinding;
 
 /*

@@ -51,6 +51,7 @@ check_heartbeats(FindingList *list)
 	add(list, (PgraftFinding) {
 		.subject = "pgraft.election_timeout",
 		.severity = "warning",
+		.code = "election_timeout_for_heartbeat",
 		.text = psprintf("less than %d times \"pgraft.heartbeat_interval\" (%d ms): a few lost heartbeats are enough to start an election",
 						 PGRAFT_GOOD_HEARTBEATS, pgraft_heartbeat_interval_ms),
 		.advice = psprintf("Set it to %d ms or more on all members.",
@@ -141,43 +142,43 @@ check_replication(FindingList *list)
 	}			rules[] = {
 		{pgraft_is_too_old(pgraft_server_version()), {
 			"server_version", "critical", "with this minor release a standby can fail to follow a new primary",
-		"Install at least PostgreSQL 14.16, 15.11, 16.7 or 17.3, and restart."}},
+		"Install at least PostgreSQL 14.16, 15.11, 16.7 or 17.3, and restart.", NULL}},
 		{is_deaf_at(pgraft_replication_address[0] != '\0' ? pgraft_replication_address : pgraft_address), {
 			"listen_addresses", "critical", "no standby can follow this server: it does not listen on the address that it gives for replication",
-		"Add the host of \"pgraft.replication_address\", or of \"pgraft.address\" if that is empty, and restart."}},
+		"Add the host of \"pgraft.replication_address\", or of \"pgraft.address\" if that is empty, and restart.", NULL}},
 		{wal_level < WAL_LEVEL_REPLICA, {
 			"wal_level", "critical", "no standby can follow this server",
-		"Set it to replica or logical, and restart."}},
+		"Set it to replica or logical, and restart.", NULL}},
 		{max_wal_senders < NEEDED_SENDERS, {
 			"max_wal_senders", "warning", "may be too few for all standbys and a copy",
-		"Set it to 10, and restart."}},
+		"Set it to 10, and restart.", NULL}},
 		{max_replication_slots < NEEDED_SENDERS, {
 			"max_replication_slots", "warning", "a standby without a slot cannot follow this server",
-		"Set it to 10, and restart."}},
+		"Set it to 10, and restart.", NULL}},
 		{max_slot_wal_keep_size_mb < 0, {
 			"max_slot_wal_keep_size", "warning", "the slot of a standby that is down keeps WAL until the primary's disk is full",
-		"Set it to about half of the free space for WAL, and reload. A standby that falls further behind is copied again."}},
+		"Set it to about half of the free space for WAL, and reload. A standby that falls further behind is copied again.", NULL}},
 		{strcmp(GetConfigOption("hot_standby", false, false), "on") != 0, {
 			"hot_standby", "critical", "this server accepts no connections as a standby",
-		"Switch it on, and restart."}},
+		"Switch it on, and restart.", NULL}},
 		{!restart_after_crash, {
 			"restart_after_crash", "critical", "this server cannot become a standby automatically",
-		"Switch it on, and reload."}},
+		"Switch it on, and reload.", NULL}},
 		{pgraft_manage_replication && !pgraft_has_program(), {
 			"pgraft.manage_replication", "critical", "the program pgraft is not installed beside PostgreSQL's, so this server cannot be rewound or copied",
-		"Install pgraft with its program, and reload."}},
+		"Install pgraft with its program, and reload.", NULL}},
 		{!wal_log_hints && !DataChecksumsEnabled(), {
 			"wal_log_hints", "warning", "pg_rewind refuses this server, so it is copied as a whole if it has diverged",
-		"Switch it on, and restart; or switch on data checksums with pg_checksums."}},
+		"Switch it on, and restart; or switch on data checksums with pg_checksums.", NULL}},
 		{!fullPageWrites, {
 			"full_page_writes", "warning", "pg_rewind refuses this server, so it is copied as a whole if it has diverged",
-		"Switch it on, and reload."}},
+		"Switch it on, and reload.", NULL}},
 		{!enableFsync, {
 			"fsync", "warning", "this server confirms commits that are not on its disk, and a power failure can corrupt its data",
-		"Switch it on, and reload."}},
+		"Switch it on, and reload.", NULL}},
 		{synchronous_commit <= SYNCHRONOUS_COMMIT_LOCAL_FLUSH, {
 			"synchronous_commit", "warning", "in all modes, commits are acknowledged to clients before a standby has them",
-		"Set it to on, and switch it off in sessions whose last commits may be lost."}},
+		"Set it to on, and switch it off in sessions whose last commits may be lost.", NULL}},
 	};
 
 	for (size_t i = 0; pgraft_manage_replication && i < lengthof(rules); i++)
@@ -193,6 +194,7 @@ check_ignored(FindingList *list, const char *name, const char *problem, const ch
 	add(list, (PgraftFinding) {
 		.subject = name,
 		.severity = "critical",
+		.code = "invalid_value",
 		.text = "the value in the configuration is not valid, and is ignored",
 		.advice = psprintf("%s %s", problem, advice)
 	});
@@ -260,6 +262,7 @@ check_own_lines(FindingList *list, const ConfigVariable *lines)
 		add(list, (PgraftFinding) {
 			.subject = written[i].name,
 			.severity = "notice",
+			.code = "overridden",
 			.text = psprintf("%s has no effect: pgraft sets this in postgresql.auto.conf", place_of(own)),
 			.advice = psprintf("Remove that line, and reload. %s", written[i].instead)
 		});
@@ -309,6 +312,7 @@ check_pending_restart(FindingList *list)
 		add(list, (PgraftFinding) {
 			.subject = settings[i]->name,
 			.severity = "warning",
+			.code = "pending_restart",
 			.text = "pending restart: the configuration has a new value",
 			.advice = "Restart the server. Restart one member at a time, the leader last."
 		});
@@ -321,6 +325,7 @@ report_lost_settings(FindingList *list)
 	add(list, (PgraftFinding) {
 		.subject = "pgraft.manage_replication",
 		.severity = "critical",
+		.code = "settings_vanished",
 		.text = "pgraft's settings have vanished from the configuration: the server keeps their values, but would restart without them",
 		.advice = PGRAFT_LOST_ADVICE
 	});

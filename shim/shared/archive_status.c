@@ -67,6 +67,7 @@ judge_backlog(int overdue)
 	return (PgraftFinding) {
 		.subject = "archive_mode",
 		.severity = is_at_risk ? "critical" : "warning",
+		.code = "archive_behind",
 		.text = psprintf("%d WAL files have waited for this server's archiver for more than a minute%s", overdue,
 						 is_at_risk ? ": if this server is lost, the archive can have a gap" : ""),
 		.advice = "See this server's log for the error of the archiver. If the archive has these files already, set \"restore_command\", so that pgraft can see that."
@@ -90,6 +91,7 @@ pgraft_judge_archive(int32 *count)
 		rows[(*count)++] = (PgraftFinding) {
 			.subject = "archive_mode",
 			.severity = "critical",
+			.code = "archive_gap",
 			.text = "this server was rewound or copied before it had archived all its WAL: the archive can have a gap",
 			.advice = psprintf("%s lists the files. If the archive lacks one of them, make a new base backup. Then remove the list.",
 							   pgraft_marker_path(PGRAFT_MARKER_DROPPED))

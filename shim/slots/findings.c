@@ -21,6 +21,7 @@ finding_on_primary(const ReplicationSlotPersistentData *data)
 		return (PgraftFinding) {
 			.subject = SUBJECT,
 			.severity = "warning",
+			.code = "slot_lost",
 			.text = psprintf("slot \"%s\" is lost: PostgreSQL has invalidated it", name),
 			.advice = "Drop the slot, create it, and copy its consumer's data again."
 		};
@@ -29,6 +30,7 @@ finding_on_primary(const ReplicationSlotPersistentData *data)
 	return (PgraftFinding) {
 		.subject = SUBJECT,
 		.severity = "warning",
+		.code = "slot_not_kept",
 		.text = psprintf("slot \"%s\" would not survive a failover: it was created without \"failover\"", name),
 		.advice = "Disable its subscription, run ALTER SUBSCRIPTION ... SET (failover = true), and enable it. For other consumers, create the slot with \"failover\"."
 	};
@@ -45,6 +47,7 @@ finding_on_standby(const PgraftSlot *slot)
 	return (PgraftFinding) {
 		.subject = SUBJECT,
 		.severity = slot->is_active ? "notice" : "warning",
+		.code = "slot_of_standby",
 		.text = psprintf("slot \"%s\" is this standby's own, and no other server keeps it%s", name,
 						 slot->is_active ? "" : "; it is unused now, and it holds back WAL"),
 		.advice = psprintf("If it is not needed, or the primary has a slot of that name, run here: SELECT pg_drop_replication_slot('%s');",
@@ -106,6 +109,7 @@ pgraft_missing_slots_finding(int32 node_id, const char *names)
 	return (PgraftFinding) {
 		.subject = SUBJECT,
 		.severity = "warning",
+		.code = "slots_missing",
 		.text = psprintf("a failover to node %d would lose the slots %s", node_id, names),
 		.advice = psprintf("The server log of node %d says why it cannot keep them.", node_id)
 	};

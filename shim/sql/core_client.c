@@ -467,6 +467,6 @@ pgraft_call(PgraftRequest *request, uint32 columns, PgraftResponse *response)
 
 	if (response->status != PGRAFT_OK)
 		raise_answer(request, response);
-	if (response->columns != columns)
+	if (response->columns != columns && !(request->may_lack_code && response->columns == columns - 1))
 		pgraft_raise_malformed(request, "It does not have the expected number of columns.");
 }

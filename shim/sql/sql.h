@@ -25,6 +25,7 @@ typedef struct PgraftRequest
 	size_t		sent_bytes;
 	bool		answered;
 	bool		has_remarks;	/* the answer's texts are read as those of errors are */
+	bool		may_lack_code;	/* a leader omits the last column while a member runs 1.3 */
 	StringInfoData frame;
 } PgraftRequest;
 
@@ -64,7 +65,7 @@ extern void pgraft_skip_value(PgraftResponse *response);
 
 /* How many columns the answers to PGRAFT_REQ_GET_NODES and PGRAFT_REQ_DATABASE have. */
 #define PGRAFT_NODE_COLUMNS 5
-#define PGRAFT_CLUSTER_COLUMNS 8
+#define PGRAFT_CLUSTER_COLUMNS 9
 
 /* ---- core_client.c: the backend's connection to the core ---- */
 

@@ -19,7 +19,6 @@
 
 #define CONFIG_COLUMNS 2
 #define STATUS_COLUMNS 4
-#define RESTART_COLUMNS 2
 #define PLAN_COLUMNS 3
 
 /* The arguments of pgraft_change_config. */
@@ -33,7 +32,6 @@ PG_FUNCTION_INFO_V1(pgraft_change_config);
 PG_FUNCTION_INFO_V1(pgraft_get_config);
 PG_FUNCTION_INFO_V1(pgraft_get_config_status);
 PG_FUNCTION_INFO_V1(pgraft_begin_restart);
-PG_FUNCTION_INFO_V1(pgraft_get_restart);
 
 static char *
 trimmed(const char *text)
@@ -286,13 +284,4 @@ pgraft_get_config_status(PG_FUNCTION_ARGS)
 
 	pgraft_request_init(&request, PGRAFT_REQ_CONFIG_STATUS, false, "get the state of the settings");
 	return pgraft_return_set(fcinfo, &request, STATUS_COLUMNS);
-}
-
-Datum
-pgraft_get_restart(PG_FUNCTION_ARGS)
-{
-	PgraftRequest request;
-
-	pgraft_request_init(&request, PGRAFT_REQ_RESTART, false, "get the state of the restart");
-	return pgraft_return_set(fcinfo, &request, RESTART_COLUMNS);
 }

@@ -43,7 +43,8 @@ typedef struct Function
 	const char *action;			/* completes "cannot ..." */
 	ResultKind	result;
 	uint32		columns;		/* of the core's answer, for RESULT_ROWS */
-	bool		has_remarks;	/* as in PgraftRequest */
+	bool		has_remarks;	/* these two are as in PgraftRequest */
+	bool		may_lack_code;
 	struct
 	{
 		ValueKind	kind;
@@ -56,6 +57,7 @@ build_request(PgraftRequest *request, const Function *function, FunctionCallInfo
 {
 	pgraft_request_init(request, function->code, function->changes_state, function->action);
 	request->has_remarks = function->has_remarks;
+	request->may_lack_code = function->may_lack_code;
 	for (int i = 0, arg = 0; i < MOST_VALUES && function->values[i].kind != VALUE_NONE; i++)
 	{
 		ValueKind	kind = function->values[i].kind;
@@ -163,8 +165,9 @@ FUNCTION(pgraft_get_leadership_changes, HISTORY, READS, "get the leadership chan
 FUNCTION(pgraft_test, TEST, READS, "run the self-test", RETURNS(BOOL))
 
 /* The managed database.  pgraft_get_failover() is as release 1.1 declared it, without the last columns. */
-FUNCTION(pgraft_get_cluster, DATABASE, READS, "get the state of the database", ROWS(PGRAFT_CLUSTER_COLUMNS))
-FUNCTION(pgraft_get_database, DATABASE_STATUS, READS, "get the state of the database", ROWS(7))
+FUNCTION(pgraft_get_cluster, DATABASE, READS, "get the state of the database", ROWS(PGRAFT_CLUSTER_COLUMNS), .may_lack_code = true)
+FUNCTION(pgraft_get_restart, RESTART, READS, "get the state of the restart", ROWS(3), .may_lack_code = true)
+FUNCTION(pgraft_get_database, DATABASE_STATUS, READS, "get the state of the database", ROWS(8))
 FUNCTION(pgraft_get_failover, GET_FAILOVER, READS, "get the rules of failover", ROWS(9))
 FUNCTION(pgraft_get_failover_state, GET_FAILOVER, READS, "get the rules of failover", ROWS(11), TAKES(VALUE(ALWAYS_TRUE)))
 FUNCTION(pgraft_get_failover_history, FAILOVER_HISTORY, READS, "get the history of the database", ROWS(11), .has_remarks = true)

@@ -90,7 +90,8 @@ get_servers(bool are_replicas)
 		for (int column = 2; column < ADDRESS_COLUMN; column++)
 			pgraft_skip_value(&response);
 		address = pgraft_next_text(&response, &isnull);
-		pgraft_skip_value(&response);
+		for (int column = ADDRESS_COLUMN + 1; column < PGRAFT_CLUSTER_COLUMNS; column++)
+			pgraft_skip_value(&response);
 		host = address == NULL ? "" : text_to_cstring(address);
 		if (are_replicas && (role == NULL || strcmp(text_to_cstring(role), "replica") != 0))
 			continue;

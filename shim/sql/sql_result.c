@@ -37,12 +37,13 @@ next_datum(PgraftResponse *response, Oid type, bool *isnull)
 	elog(ERROR, "pgraft: unexpected result type %u", type);
 }
 
-/* Takes one row of the answer; columns that SQL does not show are skipped. */
+/* Takes one row of the answer; columns that SQL does not show are skipped, and missing ones are null. */
 static void
 next_row(PgraftResponse *response, TupleDesc desc, Datum *values, bool *nulls)
 {
-	int			shown = desc->natts;
+	int			shown = Min(desc->natts, (int) response->columns);
 
+	memset(nulls, true, desc->natts * sizeof(bool));
 	for (int i = 0; i < shown; i++)
 		values[i] = next_datum(response, TupleDescAttr(desc, i)->atttypid, &nulls[i]);
 	for (uint32 i = shown; i < response->columns; i++)

@@ -18,7 +18,7 @@
 
 #include "utils/builtins.h"
 
-#define FINDING_COLUMNS 5
+#define FINDING_COLUMNS 6
 
 PG_FUNCTION_INFO_V1(pgraft_get_findings);
 
@@ -27,7 +27,8 @@ static void
 add(ReturnSetInfo *rsinfo, PgraftFinding finding, const char *value)
 {
 	const char *texts[FINDING_COLUMNS] = {
-		finding.subject, value, finding.severity, finding.text, finding.advice
+		finding.subject, value, finding.severity, finding.text, finding.advice,
+		finding.code != NULL ? finding.code : finding.subject
 	};
 	Datum		values[FINDING_COLUMNS];
 	bool		nulls[FINDING_COLUMNS];
@@ -108,7 +109,7 @@ pgraft_get_findings(PG_FUNCTION_ARGS)
 
 	(void) pgraft_shared();
 	InitMaterializedSRF(fcinfo, 0);
-	if (rsinfo->setDesc->natts != FINDING_COLUMNS)
+	if (rsinfo->setDesc->natts > FINDING_COLUMNS)
 		elog(ERROR, "pgraft: the function's declaration does not match its library");
 	worker = pgraft_worker_state(NULL);
 	if (pgraft_worker_answers(worker))

@@ -284,6 +284,7 @@ check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings, cha
 		findings[count++] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
+			.code = "lower_limits",
 			.text = psprintf("this server could not follow node %d if that became the primary: it has lower limits than %s",
 							 node_id, higher.values[0]),
 			.advice = psprintf("Set %s on this server, and restart it. These limits must be the same on all servers.",
@@ -293,6 +294,7 @@ check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings, cha
 		findings[count++] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "warning",
+			.code = "upstream_not_checked",
 			.text = psprintf("the limits and grants of node %d could not be checked: %s",
 							 node_id, error),
 			.advice = psprintf("Try again, and see the server log of node %d.", node_id)
@@ -301,6 +303,7 @@ check_in_session(const Libpq *libpq, int32 node_id, PgraftFinding *findings, cha
 		findings[count++] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "warning",
+			.code = "rewind_not_granted",
 			.text = psprintf("this server would be copied from node %d instead of rewound: the role may not execute %s",
 							 node_id, missing.values[0]),
 			.advice = psprintf("On the primary, in the database \"postgres\", run: GRANT EXECUTE ON FUNCTION %s TO %s;",
@@ -370,6 +373,7 @@ try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *f
 		findings[0] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
+			.code = "cannot_follow",
 			.text = psprintf("this server could not follow node %d if that became the primary: %s",
 							 node_id, error),
 			.advice = advice_to_connect(libpq, node_id, "replication")
@@ -381,6 +385,7 @@ try_upstream(Libpq *libpq, int32 node_id, const char *conninfo, PgraftFinding *f
 		findings[0] = (PgraftFinding) {
 			.subject = "replication",
 			.severity = "critical",
+			.code = "cannot_rejoin",
 			.text = psprintf("this server could not be rewound or copied from node %d if that became the primary: %s",
 							 node_id, error),
 			.advice = advice_to_connect(libpq, node_id, "postgres")

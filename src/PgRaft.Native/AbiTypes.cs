@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 22;
+    public const uint Version = 24;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -63,6 +63,7 @@ internal unsafe struct PgraftFinding
     public byte* Severity;
     public byte* Text;
     public byte* Advice;
+    public byte* Code;
 }
 
 [StructLayout(LayoutKind.Sequential)]

@@ -68,7 +68,8 @@ internal static unsafe class ConfigReader
             var finding = config->Findings[i];
             findings[i] = new Finding(
                 CText.Read(finding.Subject), null, CText.Read(finding.Severity),
-                CText.Read(finding.Text), CText.Read(finding.Advice));
+                CText.Read(finding.Text), CText.Read(finding.Advice),
+                finding.Code is null ? null : CText.Read(finding.Code));
         }
 
         return findings;

@@ -97,6 +97,7 @@ public sealed unsafe class ConfigReaderTests : IDisposable
                 Severity = Text("warning"),
                 Text = Text("waits"),
                 Advice = Text("Restart."),
+                Code = Text("pending"),
             },
             new()
             {
@@ -112,7 +113,7 @@ public sealed unsafe class ConfigReaderTests : IDisposable
             _config.FindingsCount = findings.Length;
             Assert.Equal(
                 [
-                    new Finding("pgraft.port", null, "warning", "waits", "Restart."),
+                    new Finding("pgraft.port", null, "warning", "waits", "Restart.", "pending"),
                     new Finding("pgraft.data_dir", null, "notice", "inside", "Move it."),
                 ],
                 Read().Findings);

@@ -46,6 +46,7 @@ print_finding(void)
 	FIELD(PgraftFinding, severity);
 	FIELD(PgraftFinding, text);
 	FIELD(PgraftFinding, advice);
+	FIELD(PgraftFinding, code);
 }
 
 static void

@@ -8,12 +8,14 @@ namespace PgRaft.Cli.Base;
 internal static class FindingRow
 {
     public static JsonObject Of(
-        int? nodeId, string severity, string name, string text, string advice) => new()
+        int? nodeId, string severity, string name, string text, string advice,
+        string? code = null) => new()
         {
             ["node_id"] = nodeId,
             ["severity"] = severity,
             ["name"] = name,
             ["finding"] = text,
             ["advice"] = advice,
+            ["code"] = code ?? name.Replace(' ', '_'),
         };
 }

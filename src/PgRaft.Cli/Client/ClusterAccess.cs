@@ -2,10 +2,12 @@
 // that does.
 // Threading: one caller; other members are asked at the same time. Failure: CommandException with
 // the reason of each server.
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
+using PgRaft.Core.Failover;
 using ServerListFile = PgRaft.Server.Database.ServerListFile;
 
 namespace PgRaft.Cli.Client;
@@ -122,11 +124,8 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     public JsonArray Members(Session session)
     {
         var saved = SavedServers();
-        var members = session.Rows("""
-            SELECT node_id, zone, address, role, sync, timeline, lag_bytes,
-                extract(epoch FROM lag)::float8 AS lag_seconds, note
-            FROM pgraft.cluster ORDER BY node_id
-            """);
+        var members = JsonSerializer
+            .SerializeToNode(session.ReadMembers(), ViewJson.Default.MemberRowArray)!.AsArray();
         foreach (var member in members)
         {
             if (saved.TryGetValue((int)member!["node_id"]!, out var last))
@@ -136,7 +135,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
 
             if (Activity is { } own && own.NodeId == (int)member["node_id"]!)
             {
-                member["note"] = own.Text;
+                (member["note"], member["note_code"]) = (own.Text, NoteCodes.Rejoining);
             }
         }
 

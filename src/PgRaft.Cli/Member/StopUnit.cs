@@ -114,7 +114,8 @@ internal sealed partial class StopUnit(LocalServer server, Installation installa
     /// <summary>Returns the finding for "pgraft check", or null if all is well.</summary>
     public JsonObject? Finding() => Systemd.IsEnabled(Name) ? null : FindingRow.Of(
         Journal.Read(server)?.Membership.Member.NodeId, "notice", unit, Lack,
-        $"Run on each server's host: {Command}");
+        $"Run on each server's host: {Command}",
+        code: "stop_unit_missing");
 
     [GeneratedRegex(@"\A[A-Za-z0-9][A-Za-z0-9:_.@\\-]*\.service\z")]
     private static partial Regex UnitName();

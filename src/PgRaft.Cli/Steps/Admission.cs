@@ -154,7 +154,7 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
 
             // A delayed replica connects again only when it has replayed the WAL that it has.
             bool isReplica = (string?)own["role"] == MemberRows.Replica;
-            bool isDelayed = isReplica && (string?)own["note"] == MemberRows.Delayed;
+            bool isDelayed = isReplica && (string?)own["note_code"] == NoteCodes.Delayed;
 
             // The primary is asked too, because the leader's last report may describe the server
             // before its copy.
@@ -162,10 +162,8 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
                 || (own["lag_seconds"] is not null && primary.IsTrue(Streams, $"pgraft_{nodeId}_"));
 
             // Waiting does not correct a shortcoming of the host, and the final message names it.
-            string? note = (string?)own["note"];
-            note = note?.StartsWith(Shortcomings.Prefix, StringComparison.Ordinal) == true
-                ? null
-                : note;
+            string? note =
+                (string?)own["note_code"] == NoteCodes.Shortcoming ? null : (string?)own["note"];
             if ((note is not null && !isDelayed) || !takesPart)
             {
                 return $"node {nodeId}: {note ?? "it does not follow the primary yet"}";

@@ -24,9 +24,8 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
             // The cluster may have been lost in a failover that had just appointed this server.
             local.Execute($"""
                 SELECT {local.Schema}.pgraft_failover(true) FROM pgraft.failover
-                WHERE primary_id <> current_setting('pgraft.node_id')::integer
-                    OR (SELECT strpos(reason, $1) > 0 FROM pgraft.database)
-                """, LeaderDecision.NoCandidate);
+                WHERE primary_id <> current_setting('pgraft.node_id')::integer OR $1::boolean
+                """, local.ReadDatabase().ReasonCode == ReasonCodes.NoCandidate);
         }
         catch (CommandException e) when (e.Code == ExitCode.Refused
             || e.SqlState == PostgresErrorCodes.SerializationFailure)

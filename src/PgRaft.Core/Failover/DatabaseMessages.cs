@@ -112,6 +112,9 @@ public sealed record DatabaseReport
     /// <summary>Why the server takes no part at present, for people; null = it does.</summary>
     public string? Note { get; init; }
 
+    /// <summary>That is because of <see cref="LostCommits"/>. Since release 1.4.</summary>
+    public bool HasLostCommits { get; init; }
+
     /// <summary>What the member has been waiting for, in words; null = nothing. This field and the
     /// following ones exist since release 1.2.</summary>
     public string? Waiting { get; init; }
@@ -305,7 +308,7 @@ public readonly record struct MemberToken(int NodeId, ulong Token);
 /// <summary>A member's row in pgraft.cluster and on the status page.</summary>
 public sealed record DatabaseRow(
     int NodeId, string Role, int? Timeline, long? LagBytes, double? LagSeconds, string? Sync,
-    string? Address, string? Note, string? ApiUrl = null)
+    string? Address, string? Note, string? ApiUrl = null, string? NoteCode = null)
 {
     /// <summary>The name of the member's machine and its server's port, as last heard; null = not
     /// known. Operators may use it to name the member; pgraft never connects to it.</summary>
@@ -313,4 +316,7 @@ public sealed record DatabaseRow(
 
     /// <summary>See <see cref="DatabaseReport.RaftPort"/>.</summary>
     public int RaftPort { get; init; }
+
+    internal static DatabaseRow OfUnheard(int nodeId, string role, Coded note) =>
+        new(nodeId, role, null, null, null, null, null, note.Text, NoteCode: note.Code);
 }

@@ -31,10 +31,17 @@ public enum DatabaseState
 /// <param name="Survives">Which losses the database would survive; null unless writes work.</param>
 public sealed record DatabaseStatus(DatabaseState State, string Reason, Survival? Survives = null)
 {
+    /// <summary>One of <see cref="ReasonCodes"/>; null = the leader runs release 1.3.</summary>
+    public string? Code { get; init; }
+
     /// <summary>Whether writes work; null = not known.</summary>
     [JsonIgnore]
     public bool? TakesWrites =>
         State == DatabaseState.Unknown ? null : State <= DatabaseState.Maintenance;
+
+    /// <summary>A state in which writes are not known to work.</summary>
+    public static DatabaseStatus Of(DatabaseState state, string code, string reason) =>
+        new(state, reason) { Code = code };
 
     /// <summary>The name of a state in views, pages and metrics.</summary>
     public static string NameOf(DatabaseState state) => state switch

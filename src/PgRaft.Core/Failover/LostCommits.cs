@@ -47,7 +47,7 @@ public static class LostCommits
     {
         foreach (var heard in reports.All)
         {
-            if (heard.Report is { Note: Note, NodeId: var id }
+            if (heard.Report is { HasLostCommits: true, NodeId: var id }
                 && state.Events.LastOrDefault(e => e.From == id) is { } failover
                 && !failover.Cause.StartsWith(Lost, StringComparison.Ordinal))
             {

@@ -65,8 +65,8 @@ internal sealed record DatabaseView(
         ? [.. LastAnswer.Members ?? [], .. replicas]
         : LastAnswer.Members ?? [];
 
-    public DatabaseStatus Status => Current?.Status ?? new DatabaseStatus(
-        DatabaseState.Unknown,
+    public DatabaseStatus Status => Current?.Status ?? DatabaseStatus.Of(
+        DatabaseState.Unknown, Current is null ? ReasonCodes.NoLeader : ReasonCodes.NewLeader,
         Current is null
             ? "this member has had no answer from a leader lately: it is cut off or removed, or "
                 + "there is no majority"
@@ -93,7 +93,7 @@ internal sealed record DatabaseView(
     public DatabaseRow LocalRowOf(int nodeId, string reason) => nodeId != SelfId
         ? new DatabaseRow(
             nodeId, State.Witnesses.Contains(nodeId) ? "witness" : "unknown",
-            null, null, null, null, null, reason)
+            null, null, null, null, null, reason, NoteCode: NoteCodes.NoLeader)
         : new DatabaseRow(
             nodeId,
             State.Replicas.Contains(nodeId) ? MemberRows.Replica
@@ -101,7 +101,7 @@ internal sealed record DatabaseView(
                 : Role.ToString().ToLowerInvariant(),
             Server.Timeline == 0 ? null : Server.Timeline, null, null, null,
             LastRows.FirstOrDefault(m => m.NodeId == SelfId)?.Address,
-            $"{reason}; this member knows only its own server");
+            $"{reason}; this member knows only its own server", NoteCode: NoteCodes.NoLeader);
 
     // History files tell no origins.
     private Timeline Registered(Timeline own) =>

@@ -70,6 +70,8 @@ internal static class ReportExchange
                 Note = isHost || report.IsWitness
                     ? OneLine(report.Note)
                     : "its \"pgraft.replication_address\" is not a host name or an IP address",
+                HasLostCommits = report.HasLostCommits
+                    || OldSentences.CodeOf(report.Note) == NoteCodes.LostCommits,
                 Problem = OneLine(report.Problem),
                 Waiting = OneLine(report.Waiting),
                 Unfit = OneLine(report.Unfit),

@@ -28,6 +28,7 @@ internal static class DatabaseStatusJson
         json.WriteString("state", DatabaseStatus.NameOf(status.State));
         WriteAnswer(json, "takes_writes", status.TakesWrites);
         json.WriteString("reason", status.Reason);
+        json.WriteString("reason_code", status.Code);
         WriteSurvival(json, status.Survives);
         json.WriteString("mode", NodePicture.Lower(state.Mode));
         json.WriteNumber("standbys", state.NeededStandbys);
@@ -58,6 +59,7 @@ internal static class DatabaseStatusJson
             json.WriteString("sync", row.Sync);
             json.WriteString("address", row.Address);
             json.WriteString("note", row.Note);
+            json.WriteString("note_code", row.NoteCode);
             json.WriteString("zone", database.State.ZoneOf(row.NodeId));
             json.WriteEndObject();
         }

@@ -202,6 +202,7 @@ internal static class StatusJson
             json.WriteString("severity", finding.Severity);
             json.WriteString("finding", finding.Text);
             json.WriteString("advice", finding.Advice);
+            json.WriteString("code", finding.ShownCode);
             json.WriteEndObject();
         }
 

@@ -17,7 +17,8 @@ internal static class AuthenticationFindings
         [
             new Finding(
                 Subject, null, "critical", $"{Danger}, and take over the database",
-                "Set it to on and reload, on all members, in any order. This causes no failover."),
+                "Set it to on and reload, on all members, in any order. This causes no failover.",
+                Code: "authentication_off"),
         ],
         { Awaited: var awaited } =>
         [
@@ -26,7 +27,8 @@ internal static class AuthenticationFindings
                 $"{Danger} until all members have proved that they have the same database; "
                     + $"missing: node {string.Join(", node ", awaited)}",
                 "Start these members. Members with different databases need pgraft.auth_enabled or "
-                    + "pgraft.tls_enabled."),
+                    + "pgraft.tls_enabled.",
+                Code: "authentication_pending"),
         ],
     };
 }

@@ -26,6 +26,7 @@ internal static class CertificateFindings
             return row with
             {
                 Severity = "warning",
+                Code = "certificate_refused",
                 Text = $"other members will not accept it: {trouble}",
                 Advice = "Correct pgraft.tls_cert_file or pgraft.tls_ca_file and reload.",
             };
@@ -36,6 +37,7 @@ internal static class CertificateFindings
             return row with
             {
                 Severity = "warning",
+                Code = "certificate_not_valid_yet",
                 Text = $"it is valid only from {Text(certificate.ValidFrom)}",
                 Advice = "Correct this machine's clock, or wait.",
             };
@@ -49,6 +51,7 @@ internal static class CertificateFindings
     private static Finding OfOwn(Finding row, bool hasExpired) => row with
     {
         Severity = hasExpired ? "critical" : "warning",
+        Code = "certificate_expires",
         Text = hasExpired
             ? "it has expired: no new connection between this member and others is accepted"
             : "it expires soon; after that no new connection between this member and others is "
@@ -60,6 +63,7 @@ internal static class CertificateFindings
     private static Finding OfPeer(Finding row) => row with
     {
         Severity = "notice",
+        Code = "peer_certificate_expires",
         Text = "the certificate that it presented at the last connection expires soon, or has "
             + "expired",
         Advice = "See settings_check on that member: it may have been renewed since.",

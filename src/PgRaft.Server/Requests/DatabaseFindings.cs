@@ -30,7 +30,9 @@ internal static class DatabaseFindings
             : null;
 
     private static Finding? Lost(DatabaseView database) =>
-        database.Members.FirstOrDefault(row => row.Note == LostCommits.Note) is { } holder
+        database.Members.FirstOrDefault(
+            row => (row.NoteCode ?? OldSentences.CodeOf(row.Note)) == NoteCodes.LostCommits)
+            is { } holder
             ? new(
                 "lost commits", null, "critical",
                 $"node {holder.NodeId} has acknowledged commits that the primary lacks, probably "
@@ -73,12 +75,14 @@ internal static class DatabaseFindings
             ? new(
                 "failover_after", value, "warning",
                 $"a primary that fails is replaced only after {value}",
-                $"{advice}. A number without a unit means seconds.")
+                $"{advice}. A number without a unit means seconds.",
+                Code: "failover_after_long")
             : state is { IsFailoverAfterChosen: false, FailoverAfterMs: 3000 }
             ? new(
                 "failover_after", value, "notice",
                 $"it is the default of release 1.1; new clusters have {usual}",
-                $"{advice}, or with '{value}' to keep it.")
+                $"{advice}, or with '{value}' to keep it.",
+                Code: "failover_after_old_default")
             : null;
     }
 
@@ -103,7 +107,8 @@ internal static class DatabaseFindings
                 "zones", null, "warning",
                 $"only {state.Zones.Count} of {members} members have a zone; the others are never "
                     + "known to be outside the primary's",
-                "Set \"pgraft.zone\" on every server, and reload.")
+                "Set \"pgraft.zone\" on every server, and reload.",
+                Code: "zone_missing")
             : null;
 
     // With one zone nobody expects to survive it.
@@ -114,6 +119,7 @@ internal static class DatabaseFindings
                 "zones", null, "warning",
                 $"the loss of zone {Words.AnyOf(needed)} would stop writes",
                 "A majority of the members, and the standbys that commits wait for, must be up "
-                    + "outside each zone. pgraft.database shows what is missing now.")
+                    + "outside each zone. pgraft.database shows what is missing now.",
+                Code: "zone_needed")
             : null;
 }

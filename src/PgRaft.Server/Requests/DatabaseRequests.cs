@@ -111,15 +111,16 @@ internal sealed class DatabaseRequests(
     {
         context.Arguments(0).End();
         var state = leader.RequireManaged();
-        var status = member()?.View?.Status
-            ?? new DatabaseStatus(DatabaseState.Unknown, "this member does not take part");
-        response.Rows(7).Text(DatabaseStatus.NameOf(status.State)).Bool(status.TakesWrites)
+        var status = member()?.View?.Status ?? DatabaseStatus.Of(
+            DatabaseState.Unknown, ReasonCodes.TakesNoPart, "this member does not take part");
+        response.Rows(8).Text(DatabaseStatus.NameOf(status.State)).Bool(status.TakesWrites)
             .Text(status.Reason)
             .Int32(status.State is DatabaseState.Unknown or DatabaseState.NoPrimary
                 ? null
                 : state.Primary)
             .Text(status.Survives?.ToString()).Int32(status.Survives?.Servers)
-            .Text(status.Survives is { } survives ? string.Join(',', survives.NeededZones) : null);
+            .Text(status.Survives is { } survives ? string.Join(',', survives.NeededZones) : null)
+            .Text(status.Code);
         return ValueTask.CompletedTask;
     }
 
@@ -192,8 +193,8 @@ internal sealed class DatabaseRequests(
         {
             try
             {
-                await router
-                    .ExecuteAsync(context, response, () => WriteAsync(response, leader.GetRows()))
+                await router.ExecuteAsync(context, response, () => WriteAsync(
+                        response, leader.GetRows(), TakesCodes(context, node)))
                     .ConfigureAwait(false);
                 return;
             }
@@ -211,6 +212,10 @@ internal sealed class DatabaseRequests(
             .ConfigureAwait(false);
     }
 
+    /// <summary>A member of release 1.3 refuses an answer that has a column of codes.</summary>
+    internal static bool TakesCodes(RequestContext context, IRaftNode node) =>
+        !context.IsForwarded || node.DataVersion >= DataVersions.WithRecords;
+
     // pgraft_node() also finds a server by the name of its machine, unless several have that name.
     internal static IEnumerable<DatabaseRow> WithAliases(IReadOnlyList<DatabaseRow> rows) =>
         rows.Concat(rows.Where(r => r.Alias is not null)
@@ -223,14 +228,19 @@ internal sealed class DatabaseRequests(
         || (e as PgraftException)?.Code is StatusCode.NoLeader or StatusCode.NotLeader
             or StatusCode.NotDone or StatusCode.TimedOut or StatusCode.OutcomeUnknown;
 
-    private static ValueTask WriteAsync(ResponseBuilder response, IEnumerable<DatabaseRow> rows)
+    private static ValueTask WriteAsync(
+        ResponseBuilder response, IEnumerable<DatabaseRow> rows, bool hasCodes = true)
     {
-        response.Rows(8);
+        response.Rows(hasCodes ? 9 : 8);
         foreach (var row in rows)
         {
             response.Int32(row.NodeId).Text(row.Role).Int32(row.Timeline).Int64(row.LagBytes)
                 .Int64((long?)(row.LagSeconds * 1_000_000)).Text(row.Sync).Text(row.Address)
                 .Text(row.Note);
+            if (hasCodes)
+            {
+                response.Text(row.NoteCode);
+            }
         }
 
         return ValueTask.CompletedTask;

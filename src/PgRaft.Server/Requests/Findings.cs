@@ -18,12 +18,18 @@ namespace PgRaft.Server.Requests;
 /// <param name="Severity">notice, warning or critical; null = nothing to say.</param>
 /// <param name="Text">What is the matter.</param>
 /// <param name="Advice">What to do.</param>
+/// <param name="Code">It is needed if the subject varies, or has several findings.</param>
 internal sealed record Finding(
     string Subject,
     string? Value,
     string? Severity = null,
     string? Text = null,
-    string? Advice = null);
+    string? Advice = null,
+    string? Code = null)
+{
+    /// <summary>What scripts go by (codes.md); null = there is no finding.</summary>
+    public string? ShownCode => Severity is null ? null : Code ?? Subject.Replace(' ', '_');
+}
 
 internal static class Findings
 {
@@ -80,6 +86,7 @@ internal static class Findings
             0 => row with
             {
                 Severity = Notice,
+                Code = "no_cluster",
                 Text = "this node belongs to no cluster yet",
                 Advice = "Create one with pgraft_init(), or add this node on a leader with "
                     + "pgraft_add_node().",
@@ -87,12 +94,14 @@ internal static class Findings
             1 => row with
             {
                 Severity = Notice,
+                Code = "one_member",
                 Text = "one member: no failure is tolerated",
                 Advice = "Use 3, 5 or 7 members.",
             },
             > MostMembers => row with
             {
                 Severity = Warning,
+                Code = "many_members",
                 Text = $"more than {MostMembers} members: every commit waits for more of them",
                 Advice = "Use 3, 5 or 7 members; add further servers as read replicas, or use "
                     + "several clusters.",
@@ -100,6 +109,7 @@ internal static class Findings
             _ when count % 2 == 0 => row with
             {
                 Severity = Warning,
+                Code = "even_members",
                 Text = $"an even number tolerates no more failures than {Number(count - 1)}",
                 Advice = "Add or remove one.",
             },
@@ -110,7 +120,8 @@ internal static class Findings
     // How many the others are is theirs to judge.
     private static Finding Removed(int count) => new(
         "members", Number(count), Notice, "this node was removed from the cluster",
-        "Stop its server, or add it again on the leader with pgraft_add_node().");
+        "Stop its server, or add it again on the leader with pgraft_add_node().",
+        Code: "removed");
 
     private static Finding RoundTrip(PeerView peer) => new(
         $"round trip to node {Number(peer.Address.NodeId)}",
@@ -131,7 +142,8 @@ internal static class Findings
                 ElectionTimeout, null, Warning,
                 $"too short for a round trip of {Milliseconds(latencyMs)} to node "
                     + Number(farthest.Address.NodeId),
-                $"Set it to {Number(GuideMs(latencyMs))} ms or more on all members.");
+                $"Set it to {Number(GuideMs(latencyMs))} ms or more on all members.",
+                Code: "election_timeout_for_distance");
         }
 
         var different = others.Where(p => p.ElectionTimeoutMs is { } theirs && theirs != timeoutMs)
@@ -143,7 +155,8 @@ internal static class Findings
                 "not the same on all members: " + List(
                     different, p => $"{Number(p.ElectionTimeoutMs ?? 0)} ms"),
                 "Use the same value on all members; a leader's lease lasts as long as the "
-                    + "shortest.");
+                    + "shortest.",
+                Code: "election_timeout_differs");
         }
     }
 
@@ -157,7 +170,8 @@ internal static class Findings
             $"less than {times} times the round trip to node {Number(nodeId)}, "
                 + Milliseconds(roundTripMs),
             $"Set it to {Number(wanted)} ms or more on all members, "
-                + "or find out what is slow: network, disk or processor.");
+                + "or find out what is slow: network, disk or processor.",
+            Code: "election_timeout_for_round_trip");
     }
 
     // The operations guide: LAN, WAN, beyond.
@@ -172,6 +186,7 @@ internal static class Findings
             return row with
             {
                 Severity = Critical,
+                Code = "sync_too_slow",
                 Text = "a flush to disk takes more than a tenth of the election timeout, so writes "
                     + "alone can cause elections",
                 Advice = "Move pgraft.data_dir to a faster disk.",
@@ -182,6 +197,7 @@ internal static class Findings
             ? row with
             {
                 Severity = Warning,
+                Code = "sync_slow",
                 Text = $"slower than {SlowSyncMs} ms: the disk completes fewer than 100 flushes "
                     + "per second",
                 Advice = "Every commit waits for a flush to disk on a majority. Move "
@@ -200,7 +216,8 @@ internal static class Findings
         return versions.Length > 1
             ? new Finding(
                 "versions", value, Warning, "members have different versions of pgraft",
-                "Finish the upgrade: the followers first, one after another, the leader last.")
+                "Finish the upgrade: the followers first, one after another, the leader last.",
+                Code: "versions_differ")
             : new Finding("versions", value);
     }
 
@@ -208,7 +225,8 @@ internal static class Findings
         others.Where(p => p.Protocol == 0).Select(p => new Finding(
             "versions", p.Version, Critical,
             $"node {Number(p.Address.NodeId)} and this node cannot work together",
-            "Their versions are too far apart; install one in between, or the same on both."));
+            "Their versions are too far apart; install one in between, or the same on both.",
+            Code: "versions_incompatible"));
 
     // The leader decides what is written; another node's idea of it has no effect.
     private static Finding Data(bool isLeader, NodeFacts facts, PeerView[] others)

@@ -34,7 +34,7 @@ internal sealed class HealthRequests(IRaftNode node, FindingReport findings)
     public ValueTask GetFindingsAsync(RequestContext context, ResponseBuilder response)
     {
         context.Arguments(0).End();
-        response.Rows(5);
+        response.Rows(6);
         foreach (var finding in findings.Of(node))
         {
             response
@@ -42,7 +42,8 @@ internal sealed class HealthRequests(IRaftNode node, FindingReport findings)
                 .Text(finding.Value)
                 .Text(finding.Severity)
                 .Text(finding.Text)
-                .Text(finding.Advice);
+                .Text(finding.Advice)
+                .Text(finding.ShownCode);
         }
 
         return ValueTask.CompletedTask;

@@ -28,13 +28,15 @@ internal static class PlaceFindings
     private static Finding Replaced(NewerGeneration newer) => new(
         "recovery", null, Critical, newer.Reason,
         $"Run \"pgraft token\" on {newer.Host}, and its command here with --replace, which keeps "
-            + "the old data. See \"Old members come back\" in restore.md.");
+            + "the old data. See \"Old members come back\" in restore.md.",
+        Code: "left_behind");
 
     private static Finding LeftBehind(int nodeId) => new(
         "recovery", null, Critical,
         $"the former node {Number(nodeId)} runs, but this cluster was recovered without it",
         "Its data may have commits that this cluster lacks. Run \"pgraft token\" here, and its "
-            + "command on that host with --replace, which keeps the old data.");
+            + "command on that host with --replace, which keeps the old data.",
+        Code: "former_member_runs");
 
     private static IEnumerable<Finding> FoundedApart(
         MemberAddress self, NodeStatus status, NodeFacts facts) =>
@@ -65,7 +67,8 @@ internal static class PlaceFindings
                         + "machines cannot reach it",
                     $"Set it on node {Number(id)} to an address that the others reach, restart "
                         + $"that server, and run pgraft_update_node({Number(id)}, 'that address', "
-                        + $"{Number(local.Address.Port)}) on the leader.");
+                        + $"{Number(local.Address.Port)}) on the leader.",
+                    Code: "loopback_address");
             }
         }
     }
@@ -85,7 +88,8 @@ internal static class PlaceFindings
                     + $"{Number(self.Port)}) on the leader. If the others reach it at the expected "
                     + "address, set pgraft.address and pgraft.port to that, and "
                     + "pgraft.listen_address and pgraft.listen_port to the address where it "
-                    + "listens.");
+                    + "listens.",
+                Code: "address_differs");
         }
     }
 

@@ -114,7 +114,15 @@ internal sealed class SettingsRequests(
                 { Failure: "" } => ("finished", null),
                 var plan => ("stopped", plan.Failure),
             };
-            response.Rows(2).Text(name).Text(reason);
+            bool hasCode = DatabaseRequests.TakesCodes(context, node);
+            response.Rows(hasCode ? 3 : 2).Text(name).Text(reason);
+            if (hasCode)
+            {
+                response.Text(reason is null ? null
+                    : !state.Restart!.IsRunning ? RestartCodes.Failed
+                    : reason == RestartPlan.HeldReason ? RestartCodes.Held
+                    : RestartCodes.Working);
+            }
         });
 
     private void RequireTrials(RequestContext context)

@@ -25,7 +25,8 @@ public sealed class ColumnListTests : ServerTest
         SELECT format('%s.%s', f.oid::regproc, a.name)
         FROM ours f, unnest(f.proargnames, f.proargmodes) a(name, mode)
         WHERE a.mode IN ('o', 't') AND f.oid NOT IN (SELECT refobjid FROM in_views)
-            AND f.proname <> 'get_failover' -- the first columns of pgraft.failover
+            AND f.proname NOT IN ( -- These return the first columns of a view's function.
+                'get_failover', 'get_cluster', 'get_database', 'get_restart', 'get_findings')
         UNION ALL
         SELECT f.oid::regproc::text FROM ours f
         WHERE f.proargmodes IS NULL AND has_function_privilege('pgraft_monitor', f.oid, 'EXECUTE')

@@ -10,7 +10,7 @@ public sealed class DatabaseColumnTests : ServerTest
     [Fact]
     [ValuesOf(
         "pgraft.cluster", "node_id", "role", "timeline", "lag_bytes", "lag", "sync", "address",
-        "note")]
+        "note", "note_code")]
     [ValuesOf("pgraft_node")]
     [ValuesOf("pgraft.find_node")]
     public async Task Each_server_has_its_role_and_how_far_it_is_behind()
@@ -44,6 +44,13 @@ public sealed class DatabaseColumnTests : ServerTest
             await primary.RowsAsync(
                 "SELECT node_id, role, timeline, sync, address, note FROM pgraft.cluster "
                     + "ORDER BY node_id"));
+        foreach (var server in cluster.Servers.Servers)
+        {
+            Assert.Equal(["2|delayed"], await server.RowsAsync(
+                "SELECT node_id, note_code FROM pgraft.cluster JOIN pgraft.get_cluster() "
+                    + "USING (node_id, note) WHERE node_id = 2"));
+        }
+
         Assert.Equal(
             ["1", "2", "3"],
             await primary.RowsAsync(

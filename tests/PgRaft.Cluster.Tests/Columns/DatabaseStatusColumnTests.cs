@@ -13,7 +13,7 @@ public sealed class DatabaseStatusColumnTests : ServerTest
     [Fact]
     [ValuesOf(
         "pgraft.database", "state", "takes_writes", "reason", "primary_id", "survives",
-        "survives_servers", "needed_zones")]
+        "survives_servers", "needed_zones", "reason_code")]
     [ValuesOf("pgraft.cluster", "zone")]
     public async Task Five_servers_in_three_zones_survive_the_primarys_zone_as_they_say()
     {
@@ -53,7 +53,8 @@ public sealed class DatabaseStatusColumnTests : ServerTest
             settings.Options = "-c default_transaction_read_only=on";
             await using var connection = await TestServer.OpenAsync(settings.ConnectionString);
             return await connection.ScalarAsync<bool>(
-                "SELECT state = 'unknown' AND takes_writes IS NULL FROM pgraft.database");
+                "SELECT state = 'unknown' AND takes_writes IS NULL AND reason_code = 'no_leader' "
+                    + "FROM pgraft.database");
         });
     }
 

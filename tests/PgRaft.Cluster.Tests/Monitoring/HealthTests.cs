@@ -157,7 +157,7 @@ public sealed partial class HealthTests : ServerTest
 
     [Fact]
     [ValuesOf("pgraft.endpoint_health", "round_trip_us")]
-    [ValuesOf("pgraft.settings_check", "name", "value", "severity", "finding", "advice")]
+    [ValuesOf("pgraft.settings_check", "name", "value", "severity", "finding", "advice", "code")]
     public async Task A_long_way_to_a_member_is_measured_and_the_timeout_named()
     {
         var cluster = await NewClusterAsync(1, Founding.AddNode);
@@ -191,9 +191,10 @@ public sealed partial class HealthTests : ServerTest
                     is > 60 and < 100
                 && rows[0].Contains("Set it to 5000 ms", StringComparison.Ordinal));
         Assert.Equal(
-            "2|warning|an even number tolerates no more failures than 1|Add or remove one.",
+            "2|warning|an even number tolerates no more failures than 1|Add or remove one.|"
+                + "even_members",
             Assert.Single(await leader.RowsAsync(
-                "SELECT value, severity, finding, advice FROM pgraft.settings_check "
+                "SELECT value, severity, finding, advice, code FROM pgraft.settings_check "
                 + "WHERE name = 'members'")));
 
         // Who follows measures nothing, and says so.

@@ -62,7 +62,7 @@ public sealed class ClusterSettingsTests : ServerTest
     [Trait("Category", "versions")]
     [ValuesOf("pgraft.config", "name", "value")]
     [ValuesOf("pgraft.config_status", "node_id", "state", "pending_restart", "problem")]
-    [ValuesOf("pgraft.restart", "state", "reason")]
+    [ValuesOf("pgraft.restart", "state", "reason", "reason_code")]
     public async Task A_value_with_which_no_server_starts_takes_none_down()
     {
         var cluster = await StartAsync();
@@ -77,6 +77,7 @@ public sealed class ClusterSettingsTests : ServerTest
         File.Delete(library);
 
         Assert.Matches("^stopped: node 2: .*statments", await cluster.RestartAsync(Patience));
+        await AnswersAsync(cluster.Servers[1], "SELECT reason_code FROM pgraft.restart", "failed");
         await AnswersAsync(cluster.Servers[1], States, "restart pending,drift,restart pending");
         await Poll.UntilAsync(
             "the problem, which is unknown for a moment after each reload",

@@ -20,7 +20,13 @@ public sealed class ExtensionScriptTests : ServerTest
                 LANGUAGE sql AS 'SELECT -1.0';
             CREATE OPERATOR public./ (
                 FUNCTION = public.planted, LEFTARG = bigint, RIGHTARG = numeric);
+            CREATE FUNCTION public.planted(bigint, interval) RETURNS interval RETURN $2;
+            CREATE OPERATOR public.* (
+                FUNCTION = public.planted, LEFTARG = bigint, RIGHTARG = interval);
             CREATE EXTENSION pgraft;
+
+            -- This fails if a view uses one of them.
+            DROP OPERATOR public./ (bigint, numeric), public.* (bigint, interval);
             """);
         await server.WaitForStateAsync("WAITING");
         Assert.True(await server.ScalarAsync<bool>("SELECT pgraft_init()"));

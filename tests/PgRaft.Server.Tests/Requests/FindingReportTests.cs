@@ -24,6 +24,7 @@ public class FindingReportTests
     {
         await using var host = await HttpHost.StartAsync(o => o with { Findings = [Tls] });
         Assert.Equal(["pgraft.tls_enabled", "members"], await SubjectsOnPageAsync(host));
+        Assert.Contains("\"code\":\"pgraft.tls_", (await host.GetAsync("/status.json")).Body);
         Assert.Equal([Tls], (await InSqlAsync(host)).Where(f => f.Subject == Tls.Subject));
 
         host.Host.Host.Reload(

@@ -193,8 +193,8 @@ public sealed class FindingsTests
             ],
             (await client.CallAsync(RequestCode.Health)).Rows);
         var findings = (await client.CallAsync(RequestCode.Findings)).Rows;
-        Assert.Contains(["sync of data_dir", "0.25 ms", null, null, null], findings);
-        Assert.Contains(["round trip to node 2", "1.50 ms", null, null, null], findings);
+        Assert.Contains(["sync of data_dir", "0.25 ms", null, null, null, null], findings);
+        Assert.Contains(["round trip to node 2", "1.50 ms", null, null, null, null], findings);
         Assert.Equal(
             StatusCode.BadArgument, (await client.CallAsync(RequestCode.Health, 1)).Status);
         Assert.Equal(

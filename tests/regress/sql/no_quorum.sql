@@ -54,6 +54,8 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft_maintenance(''1 min'')'), ('pgraft_configure_failover(''sync'')'),
 	('pgraft_set_config(''work_mem'', ''8MB'')'), ('pgraft_begin_restart()'), ('pgraft.get_config()'),
 	('pgraft.get_config_status()'), ('pgraft.get_restart()'),
+	('pgraft.get_coded_cluster()'), ('pgraft.get_coded_database()'), ('pgraft.get_coded_restart()'),
+	('pgraft.get_coded_findings()'), ('pgraft.find_node(''2'')'),
 	('pgraft.hold_restart(true, true)'),
 	('pgraft.get_records()'), ('pgraft.set_record(''name'', 0, ''value'')'),
 	('pgraft.change_login_rules(''load'', NULL, NULL, NULL)'), ('pgraft.get_login_rules()'),

@@ -21,15 +21,6 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
     /// <summary>In SQL: whether the others are a majority.</summary>
     public const string CanSpareOne = "(SELECT count(*) >= 3 FROM pgraft.nodes)";
 
-    // Shortcomings of hosts do not count: until all hosts are adopted, some have TLS and others
-    // lack it.
-    private const string WhyUnhealthy = $"""
-        (SELECT coalesce(reason, state) FROM pgraft.database
-            WHERE state NOT IN ('healthy', 'maintenance') AND NOT (state = 'degraded' AND coalesce(
-                (SELECT bool_and(starts_with(note, '{Shortcomings.Prefix}')) FROM pgraft.cluster),
-                false)))
-        """;
-
     // This session holds the lock that keeps other hosts from restarting at the same time.
     private Session? _turn;
 
@@ -102,7 +93,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
             return _turn is null || Admission.TryLock(_turn, 0) ? null : "another host restarts";
         });
         Await(session => !session.IsTrue(CanSpareOne) ? null
-            : (string?)session.Value(WhyUnhealthy)
+            : WhyUnhealthy(session)
                 ?? (Sparing.RoleOf(session, NodeId) == "primary"
                     ? SwitchOver(session, target: null)
                     : WhyNotStreaming(session) ?? Sparing.WhyNeeded(session, NodeId)));
@@ -225,7 +216,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
                 ? (string?)session.Value(
                     "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)")
                 : (isPrimary ? null : WhyNotStreaming(session))
-                    ?? (string?)session.Value(WhyUnhealthy)
+                    ?? WhyUnhealthy(session)
                     ?? (Former.WasPrimary && !isPrimary ? SwitchOver(session, NodeId) : null);
         });
     }
@@ -245,4 +236,14 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
         Output.Step("Primary", target is null ? "has handed over" : "is this server again");
         return "the roles have just changed";
     }
+
+    // Shortcomings of hosts do not count: until all hosts are adopted, some have TLS and others
+    // lack it.
+    private static string? WhyUnhealthy(Session session) => session.ReadDatabase() switch
+    {
+        { State: "healthy" or "maintenance" } => null,
+        { State: "degraded" } when session.ReadMembers().Where(m => m.Note is not null)
+            .Select(m => m.NoteCode).Distinct().ToArray() is [NoteCodes.Shortcoming] => null,
+        var database => database.Reason,
+    };
 }

@@ -1,6 +1,7 @@
 // pgraft config and restart. The leader carries out a restart, so the restart continues if the
 // program ends.
 // Threading: one thread. Failure: CommandException with the server's message.
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Client;
@@ -82,8 +83,8 @@ internal sealed class Config(ClusterAccess cluster, Output output)
     {
         output.Confirm("This restarts servers, with one switchover. Continue?", isConfirmed);
         BeginRestart(isPendingOnly);
-        var restart = AwaitRestart(RestartPlan.HeldReason);
-        if ((string?)restart["state"] == "running")
+        var restart = AwaitRestart(endsIfHeld: true);
+        if (restart.State == "running")
         {
             PlannedChange? change = null;
             Wait.Get(output, StepLimit, () =>
@@ -94,18 +95,20 @@ internal sealed class Config(ClusterAccess cluster, Output output)
             });
             using (change)
             {
-                restart = AwaitRestart(orReason: null);
+                restart = AwaitRestart(endsIfHeld: false);
             }
         }
 
-        if ((string?)restart["state"] != "finished")
+        if (restart.State != "finished")
         {
             throw new CommandException(
-                ExitCode.Unfinished, $"the restart has stopped: {restart["reason"]}",
+                ExitCode.Unfinished, $"the restart has stopped: {restart.Reason}",
                 "Correct that, and run \"pgraft restart --pending\".");
         }
 
-        output.Result(restart, "The restart has finished, and no setting is pending.");
+        output.Result(
+            JsonSerializer.SerializeToNode(restart, ViewJson.Default.RestartRow)!,
+            "The restart has finished, and no setting is pending.");
         return ExitCode.Done;
     }
 
@@ -175,19 +178,19 @@ internal sealed class Config(ClusterAccess cluster, Output output)
         }
     }
 
-    // Returns the row of pgraft.restart once the restart has ended, or is waiting for the given
-    // reason.
-    private JsonObject AwaitRestart(string? orReason)
+    // Returns the row of pgraft.restart once the restart has ended, or optionally waits for the
+    // program.
+    private RestartRow AwaitRestart(bool endsIfHeld)
     {
-        JsonObject restart = [];
+        RestartRow? restart = null;
         Wait.For(output, StepLimit, () =>
         {
             try
             {
                 using var session = cluster.Open();
-                restart = session.Row("SELECT * FROM pgraft.restart");
-                string reason = $"{restart["reason"]}";
-                return (string?)restart["state"] == "running" && reason != orReason ? reason : null;
+                restart = session.ReadRestart();
+                bool isHeld = endsIfHeld && restart.ReasonCode == RestartCodes.Held;
+                return restart.State == "running" && !isHeld ? restart.Reason ?? "" : null;
             }
             catch (CommandException e)
             {
@@ -195,7 +198,7 @@ internal sealed class Config(ClusterAccess cluster, Output output)
                 return e.Message;
             }
         });
-        return restart;
+        return restart!;
     }
 
     // "pgraft restart" restarts only servers, so the user has to restart the witnesses.

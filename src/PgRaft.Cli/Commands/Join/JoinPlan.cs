@@ -24,8 +24,7 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         (SELECT CASE
             WHEN worker = 'REMOVED' OR NOT quorum OR current_setting('pgraft.replica_of') <> ''
                 THEN true
-            WHEN quorum THEN coalesce((SELECT starts_with(reason, $1) FROM pgraft.database), false)
-            WHEN worker <> 'RUNNING' THEN false END
+            WHEN quorum OR worker <> 'RUNNING' THEN false END
         FROM pgraft.health)
         """;
 
@@ -204,13 +203,13 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             using var session = Session.OpenLocal(server, Session.Brief);
             long giveUpMs = Environment.TickCount64 + ElectionLimitMs;
             bool? isLeft;
-            while ((isLeft = (bool?)session.Value(IsLeft, NewerGeneration.Recovered)) is null
+            while ((isLeft = (bool?)session.Value(IsLeft)) is null
                 && Environment.TickCount64 < giveUpMs)
             {
                 Wait.Pause(TimeSpan.FromMilliseconds(100));
             }
 
-            return isLeft ?? true;
+            return isLeft != false || session.ReadDatabase().ReasonCode == ReasonCodes.LeftBehind;
         }
         catch (CommandException)
         {

@@ -4,6 +4,7 @@
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
 
@@ -23,6 +24,7 @@ internal static class RestoreReason
                 })
             {
                 database["reason"] = "\"pgraft restore\" has not finished on this host";
+                database["reason_code"] = ReasonCodes.Restoring;
             }
         }
         catch (Exception e) when (e is CommandException or IOException)

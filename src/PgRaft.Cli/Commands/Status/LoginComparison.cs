@@ -59,7 +59,8 @@ internal sealed class LoginComparison
                 ? [
                     FindingRow.Of(
                         server.Key, "notice", "login rules", "they were not compared",
-                        "That needs version 1.3 of the extension, and the role pgraft_admin."),
+                        "That needs version 1.3 of the extension, and the role pgraft_admin.",
+                        code: "logins_not_compared"),
                 ]
                 : server.Value.Concat(model.Value!).Select(f => f.Source).Distinct().SelectMany(
                     source => Differences(
@@ -67,7 +68,8 @@ internal sealed class LoginComparison
                         [.. model.Value!.Where(f => f.Source == source)], $"node {model.Key}")
                     .Select(text => FindingRow.Of(
                         server.Key, "warning", source, text,
-                        source is Hba or Ident ? AdviceOnRules : AdviceOnTls))));
+                        source is Hba or Ident ? AdviceOnRules : AdviceOnTls,
+                        code: "logins_differ"))));
     }
 
     private static string[] Differences(

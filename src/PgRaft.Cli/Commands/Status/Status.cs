@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Jobs;
 using PgRaft.Cli.Member;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
 
@@ -43,6 +44,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             ["state"] = "unknown",
             ["takes_writes"] = null,
             ["reason"] = "no member answers",
+            ["reason_code"] = ReasonCodes.NoAnswer,
         };
         RestoreReason.Apply(status, cluster.Server);
         (status["members"], status["poolers"]) = (new JsonArray(), new JsonArray());

@@ -11,8 +11,9 @@ namespace PgRaft.Cli.Commands;
 internal sealed class Views(ClusterAccess cluster, Output output)
 {
     private const string Findings = """
-        SELECT $1::integer AS node_id, severity, name, finding, advice
-        FROM pgraft.settings_check WHERE severity IS NOT NULL
+        SELECT $1::integer AS node_id, severity, name, finding, advice,
+            to_json(c) ->> 'code' AS code
+        FROM pgraft.settings_check c WHERE severity IS NOT NULL
         """;
 
     private const string HasInspectionFailed =
@@ -24,7 +25,8 @@ internal sealed class Views(ClusterAccess cluster, Output output)
     private const string FileErrors = """
         SELECT $1::integer AS node_id, 'critical' AS severity, name,
             format('line %s of %s: %s', line, file, error) AS finding,
-            'Correct it before the next start, and reload. The log has the cause.' AS advice
+            'Correct it before the next start, and reload. The log has the cause.' AS advice,
+            'file_error'
         FROM (
             SELECT coalesce(f.name, 'configuration'), f.sourcefile, f.sourceline, f.error
             FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
@@ -41,7 +43,8 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         SELECT DISTINCT $1::integer, 'warning', 'shared_preload_libraries',
             format('line %s of %s has a library that is not loaded, because %s overrides it',
                 f.sourceline, f.sourcefile, o.sourcefile),
-            'Add the library in pgraft.conf too, or with "pgraft config set", and restart.'
+            'Add the library in pgraft.conf too, or with "pgraft config set", and restart.',
+            'library_not_loaded'
         FROM pg_file_settings f JOIN pg_file_settings o ON lower(o.name) = lower(f.name)
         WHERE lower(f.name) = 'shared_preload_libraries' AND o.sourcefile LIKE '%/pgraft.conf'
             AND f.seqno < o.seqno AND NOT string_to_array(translate(f.setting, ' "', ''), ',')
@@ -54,7 +57,10 @@ internal sealed class Views(ClusterAccess cluster, Output output)
     public ExitCode Check(JsonObject? ofFiles)
     {
         using var session = OpenOrTell(ofFiles);
-        var result = session.Row("SELECT state, takes_writes, reason FROM pgraft.database");
+        var result = session.Row("""
+            SELECT state, takes_writes, reason, to_json(d) ->> 'reason_code' AS reason_code
+            FROM pgraft.database d
+            """);
         RestoreReason.Apply(result, cluster.Server);
         var (servers, logins) = (ServersOf(session).ToArray(), new LoginComparison());
         JsonNode[] findings =

@@ -13,15 +13,22 @@ internal static class Headline
         }
 
         var survives = SurvivalCheck.Of(state, seen);
-        string primary = $"node {state.Primary} takes writes";
-        string[] troubles = [.. TroublesOf(leader, state, seen, survives)];
-        return seen.IsPaused
-            ? new(
-                DatabaseState.Maintenance,
-                string.Join("; ", [primary, EventLog.MaintenanceOf(state), .. troubles]), survives)
-            : new(
-                troubles.Length == 0 ? DatabaseState.Healthy : DatabaseState.Degraded,
-                string.Join("; ", [primary, .. troubles]), survives);
+        var troubles = TroublesOf(leader, state, seen, survives).ToList();
+        if (seen.IsPaused)
+        {
+            troubles.Insert(0, new(ReasonCodes.Maintenance, EventLog.MaintenanceOf(state)));
+        }
+
+        return new(
+            seen.IsPaused ? DatabaseState.Maintenance
+                : troubles is [] ? DatabaseState.Healthy
+                : DatabaseState.Degraded,
+            string.Join(
+                "; ", troubles.Select(t => t.Text).Prepend($"node {state.Primary} takes writes")),
+            survives)
+        {
+            Code = troubles is [var first, ..] ? first.Code : ReasonCodes.Healthy,
+        };
     }
 
     /// <summary>Null if a commit would be acknowledged now.</summary>
@@ -30,13 +37,18 @@ internal static class Headline
     {
         if (leader.ReplacedBy is { } newer)
         {
-            return new(DatabaseState.NoPrimary, newer.Reason);
+            return DatabaseStatus.Of(DatabaseState.NoPrimary, ReasonCodes.LeftBehind, newer.Reason);
         }
 
         string waiting = leader.Waiting is { } reason ? $": {reason}" : "";
         if (state.Phase != EpochPhase.Running)
         {
-            return new(DatabaseState.NoPrimary, $"a failover is in progress{waiting}");
+            return DatabaseStatus.Of(
+                DatabaseState.NoPrimary,
+                leader.Waiting == LeaderDecision.NoCandidate
+                    ? ReasonCodes.NoCandidate
+                    : ReasonCodes.Failover,
+                $"a failover is in progress{waiting}");
         }
 
         string node = $"node {state.Primary}";
@@ -44,27 +56,34 @@ internal static class Headline
         {
             // The primary may still have a valid permit from the previous leader.
             return leader.Reports[state.Primary] is null && seen.NowMs < seen.PermitsEndMs
-                ? new(DatabaseState.Unknown, $"a new leader has not heard {node} yet")
-                : new(DatabaseState.NoPrimary, $"{node} has no permit to commit{waiting}");
+                ? DatabaseStatus.Of(
+                    DatabaseState.Unknown, ReasonCodes.NewLeader,
+                    $"a new leader has not heard {node} yet")
+                : DatabaseStatus.Of(
+                    DatabaseState.NoPrimary, ReasonCodes.NoPermit,
+                    $"{node} has no permit to commit{waiting}");
         }
 
         var quorum = state.Quorums[^1];
         int missing = quorum.Needed
             - quorum.Standbys.Count(id => leader.Reports.GetsWal(state, id, seen.NowMs));
-        string? why = state.Successor != 0 ? $"{node} hands over to node {state.Successor}"
+        (string? code, string why) = state.Successor != 0
+                ? (ReasonCodes.Handover, $"{node} hands over to node {state.Successor}")
             : leader.Reports[state.Primary]?.Report.StalledMs > MemberRows.StalledMs
-                ? $"the disk of {node} is stalled"
-            : missing > 0 ? $"{node} lacks {Words.Count(missing, "standby")} for its commits"
-            : null;
-        return why is null ? null : new(DatabaseState.CommitsWait, why);
+                ? (ReasonCodes.DiskStalled, $"the disk of {node} is stalled")
+            : missing > 0
+                ? (ReasonCodes.LacksStandbys,
+                    $"{node} lacks {Words.Count(missing, "standby")} for its commits")
+            : (null, "");
+        return code is null ? null : DatabaseStatus.Of(DatabaseState.CommitsWait, code, why);
     }
 
-    private static IEnumerable<string> TroublesOf(
+    private static IEnumerable<Coded> TroublesOf(
         LeaderState leader, FailoverState state, LeaderObservations seen, Survival survives)
     {
         if (seen.Members.Count > 1 && QuorumChoice.Shortfall(state) is { } shortfall)
         {
-            yield return shortfall;
+            yield return new(ReasonCodes.FewStandbys, shortfall);
         }
 
         bool areAllWell = true;
@@ -73,17 +92,19 @@ internal static class Headline
             int id = member.NodeId;
             bool takesPart = id == state.Primary || leader.Reports.IsWitness(state, id)
                 || leader.Reports.GetsWal(state, id, seen.NowMs);
-            if ((MemberRows.TroubleOf(leader.Reports, state, id, seen.NowMs)
+            if ((MemberRows.TroubleOf(leader.Reports, state, id, seen.NowMs)?.Text
                 ?? (takesPart ? null : "it does not follow the primary yet")) is { } note)
             {
                 areAllWell = false;
-                yield return $"node {id}: {note}";
+                yield return new(ReasonCodes.MemberTrouble, $"node {id}: {note}");
             }
         }
 
         if (areAllWell && !seen.IsPaused && survives.Servers == 0)
         {
-            yield return $"the loss of node {Words.AnyOf(survives.Needed)} would stop writes";
+            yield return new(
+                ReasonCodes.SurvivesNoLoss,
+                $"the loss of node {Words.AnyOf(survives.Needed)} would stop writes");
         }
     }
 }

@@ -10,18 +10,24 @@ public static class MemberRows
     /// <summary>The role of a read replica, whatever its server does.</summary>
     public const string Replica = "replica";
 
-    /// <summary>The note of a server with recovery_min_apply_delay, and no other trouble.</summary>
-    public const string Delayed = "its replay is delayed or paused";
-
     internal const int StalledMs = 1000;
-    internal const string Silent = "it has not reported recently";
-    internal const string Off = "\"pgraft.manage_replication\" is off on it";
-    private const string Rejoining =
-        "it has begun a rewind, a copy or a restart to follow the primary, and has not reported "
-        + "since; \"pgraft status\" on its host shows how far it is";
 
-    private const string Restored =
-        "it was restored from a backup, and may lack acknowledged commits until it has caught up";
+    internal static readonly Coded Delayed =
+        new(NoteCodes.Delayed, "its replay is delayed or paused");
+
+    internal static readonly Coded Silent = new(NoteCodes.Silent, "it has not reported recently");
+
+    internal static readonly Coded Off =
+        new(NoteCodes.Unmanaged, "\"pgraft.manage_replication\" is off on it");
+
+    private static readonly Coded Rejoining = new(
+        NoteCodes.Rejoining,
+        "it has begun a rewind, a copy or a restart to follow the primary, and has not reported "
+            + "since; \"pgraft status\" on its host shows how far it is");
+
+    private static readonly Coded Restored = new(
+        NoteCodes.Restored,
+        "it was restored from a backup, and may lack acknowledged commits until it has caught up");
 
     /// <summary>A member's row. That of the primary also says what the leader waits for.</summary>
     public static DatabaseRow Of(LeaderState leader, FailoverState state, int nodeId, long nowMs) =>
@@ -42,25 +48,31 @@ public static class MemberRows
     }
 
     /// <summary>What is wrong with a member's server; null = nothing.</summary>
-    internal static string? TroubleOf(
+    internal static Coded? TroubleOf(
         MemberReports reports, FailoverState state, int nodeId, long nowMs) =>
         reports[nodeId]?.Report.IsOff == true ? Off
         : reports.Recent(state, nodeId, nowMs) is not { } report ? WhySilent(reports, nodeId)
-        : report.Note ?? (report.IsRestored && nodeId == state.Primary ? Restored
-            : report.Waiting ?? report.Unfit
+        : WhyNoPart(report) ?? (report.IsRestored && nodeId == state.Primary ? Restored
+            : Coded.Of(NoteCodes.Waiting, report.Waiting) ?? Coded.Of(NoteCodes.Unfit, report.Unfit)
             ?? (report.IsDelayed ? Delayed
                 : report.Role == ServerRole.Standby && IsWithoutWal(reports, state, nodeId)
-                    ? WhyNoWal(reports, state, report)
+                    ? new(NoteCodes.NoWal, WhyNoWal(reports, state, report))
                 : report.IsRestored ? Restored
-                : report.IsIncomplete ? "it cannot take over before its copy has more WAL"
-                : report.StalledMs > StalledMs ? "its disk is stalled"
-                : LesserTroubleOf(reports, state, report, nowMs)
-                    ?? ShortcomingOf(reports, state, report, nowMs)));
+                : report.IsIncomplete
+                    ? new(NoteCodes.Incomplete, "it cannot take over before its copy has more WAL")
+                : report.StalledMs > StalledMs ? new(NoteCodes.DiskStalled, "its disk is stalled")
+                : LesserTroubleOf(reports, state, report, nowMs)));
+
+    internal static Coded? WhyNoPart(DatabaseReport report) => Coded.Of(
+        report.HasLostCommits ? NoteCodes.LostCommits
+            : report.ReplacedBy is not null ? NoteCodes.LeftBehind
+            : NoteCodes.TakesNoPart,
+        report.Note);
 
     internal static string LacksSlots(int count) =>
         $"lacks {Words.Count(count, "replication slot")} of the primary; its log says why";
 
-    private static string WhySilent(MemberReports reports, int nodeId) =>
+    private static Coded WhySilent(MemberReports reports, int nodeId) =>
         reports.IsLeaving(nodeId) ? Rejoining : Silent;
 
     private static DatabaseRow RowOf(
@@ -70,12 +82,11 @@ public static class MemberRows
         string? waiting = nodeId == state.Primary ? leader.Waiting : null;
         if (reports.Recent(state, nodeId, nowMs) is not { } report)
         {
-            return new DatabaseRow(
+            return DatabaseRow.OfUnheard(
                 nodeId, reports.IsWitness(state, nodeId) ? "witness" : "unknown",
-                null, null, null, null, null,
                 reports[nodeId]?.Report.IsOff == true ? Off
                     : waiting is null ? WhySilent(reports, nodeId)
-                    : $"{Silent}; {waiting}");
+                    : Silent with { Text = $"{Silent.Text}; {waiting}" });
         }
 
         if (report.IsWitness)
@@ -90,6 +101,9 @@ public static class MemberRows
             && MemberReports.IsOurs(state, report);
         var quorum = state.Quorums[^1];
         bool getsWal = isStandby && reports.GetsWal(state, nodeId, nowMs);
+        var note = state.Successor == nodeId && report.Note is null
+            ? new(NoteCodes.TakesOver, "takes over")
+            : TroubleOf(reports, state, nodeId, nowMs) ?? Coded.Of(NoteCodes.LeaderWaits, waiting);
         return new DatabaseRow(
             nodeId,
             isPrimary ? "primary"
@@ -103,23 +117,22 @@ public static class MemberRows
                 : quorum.Counts(nodeId) ? "sync"
                 : "async",
             $"{report.Host}:{report.Port.ToString(CultureInfo.InvariantCulture)}",
-            state.Successor == nodeId && report.Note is null
-                ? "takes over"
-                : TroubleOf(reports, state, nodeId, nowMs) ?? waiting,
-            report.ApiUrl);
+            note?.Text, report.ApiUrl, note?.Code);
     }
 
     // Missing slots can last long, and another problem can be their cause, so the note names both.
-    private static string? LesserTroubleOf(
+    private static Coded? LesserTroubleOf(
         MemberReports reports, FailoverState state, DatabaseReport report, long nowMs)
     {
         string? problem = report.Problem ?? report.Settings.Problem
             ?? reports.WhyUnreachable(state, report.NodeId, nowMs)
             ?? report.Checks?.FirstOrDefault(c => c is { Times: > 1, Finding: not null })?.Finding;
         int missing = reports.MissingSlotsOf(state, report);
-        return missing <= 0 ? problem
-            : problem is null ? $"it {LacksSlots(missing)}"
-            : $"it {LacksSlots(missing)}; {problem}";
+        var other = Coded.Of(NoteCodes.Problem, problem)
+            ?? Coded.Of(NoteCodes.Shortcoming, ShortcomingOf(reports, state, report, nowMs));
+        return missing <= 0 ? other
+            : other is null ? new(NoteCodes.LacksSlots, $"it {LacksSlots(missing)}")
+            : new(NoteCodes.Problem, $"it {LacksSlots(missing)}; {other.Value.Text}");
     }
 
     private static string? ShortcomingOf(

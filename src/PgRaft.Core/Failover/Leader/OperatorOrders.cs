@@ -45,7 +45,7 @@ public readonly struct OperatorOrders(
                 : state.Replicas.Contains(targetId) ? "It is a read replica, and is never promoted."
                 : members.Contains(targetId)
                     && MemberRows.TroubleOf(leader.Reports, state, targetId, nowMs) is { } trouble
-                    ? $"Node {targetId}: {trouble}."
+                    ? $"Node {targetId}: {trouble.Text}."
                     : "It must follow the primary, have all of its WAL, and have a "
                         + "\"pgraft.failover_priority\" above 0.",
                 "pgraft.cluster shows what each member does.");

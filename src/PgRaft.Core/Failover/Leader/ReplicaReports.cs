@@ -77,11 +77,11 @@ internal sealed class ReplicaReports
     {
         if (Recent(state, nodeId, nowMs) is not { } report)
         {
-            return new DatabaseRow(
-                nodeId, MemberRows.Replica, null, null, null, null, null, MemberRows.Silent);
+            return DatabaseRow.OfUnheard(nodeId, MemberRows.Replica, MemberRows.Silent);
         }
 
         bool getsWal = report.GetsWal && report.Epoch == state.Epoch;
+        var note = TroubleOf(state, report, getsWal);
         return new DatabaseRow(
             nodeId, MemberRows.Replica, report.Timeline.Number == 0 ? null : report.Timeline.Number,
             report.Role == ServerRole.Standby && primaryEndLsn != 0
@@ -89,20 +89,21 @@ internal sealed class ReplicaReports
                 : null,
             getsWal ? report.LagMs / 1000.0 : null, null,
             $"{report.Host}:{report.Port.ToString(CultureInfo.InvariantCulture)}",
-            TroubleOf(state, report, getsWal), report.ApiUrl)
+            note?.Text, report.ApiUrl, note?.Code)
         {
             RaftPort = report.RaftPort,
         };
     }
 
-    private static string? TroubleOf(FailoverState state, DatabaseReport report, bool getsWal) =>
+    private static Coded? TroubleOf(FailoverState state, DatabaseReport report, bool getsWal) =>
         report.IsOff ? MemberRows.Off
-        : report.Note ?? (report.Role == ServerRole.Primary
-            ? "it was promoted by hand, and may not commit"
-            : report.Waiting ?? report.Unfit ?? report.Problem ?? report.Settings.Problem
+        : MemberRows.WhyNoPart(report) ?? (report.Role == ServerRole.Primary
+            ? new(NoteCodes.PromotedByHand, "it was promoted by hand, and may not commit")
+            : Coded.Of(NoteCodes.Waiting, report.Waiting) ?? Coded.Of(NoteCodes.Unfit, report.Unfit)
+            ?? Coded.Of(NoteCodes.Problem, report.Problem ?? report.Settings.Problem)
             ?? (report.IsDelayed ? MemberRows.Delayed
                 : getsWal ? null
-                : report.Checks?.FirstOrDefault(
+                : Coded.Of(NoteCodes.NoWal, report.Checks?.FirstOrDefault(
                     c => c.NodeId == state.Primary && c.Reach >= Reach.Refused)?.Finding
-                    ?? "it does not follow the primary yet"));
+                    ?? "it does not follow the primary yet")));
 }

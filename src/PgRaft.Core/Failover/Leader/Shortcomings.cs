@@ -19,9 +19,7 @@ public sealed record Shortcoming(string Text, bool IsCertain);
 /// <summary>Compares the reports of two members.</summary>
 public static class Shortcomings
 {
-    /// <summary>The note of a member with a shortcoming begins so.</summary>
-    public const string Prefix = "applications ";
-
+    private const string Prefix = "applications ";
     private const string SeeCheck = "\"pgraft check\" says what to do";
 
     /// <summary>What a server lacks that the primary has; null = nothing.</summary>

@@ -77,7 +77,8 @@ internal sealed class Feeding
         bool IsHere(int id) => zone.Equals(state.ZoneOf(id), StringComparison.OrdinalIgnoreCase);
 
         return IsHere(state.Primary) ? null : members
-            .Where(m => IsHere(m.NodeId) && m is { LagSeconds: not null, Note: null })
+            .Where(m => IsHere(m.NodeId) && m is { LagSeconds: not null }
+                and ({ Note: null } or { NoteCode: NoteCodes.LacksSlots }))
             .OrderByDescending(m => m.NodeId == FeederId).FirstOrDefault();
     }
 }

@@ -208,7 +208,7 @@ internal sealed class Joining(Roles roles, Draining draining)
         var server = turn.Server;
         if (LostCommits.AreOn(turn))
         {
-            return new Move(MemberPhase.LeftAlone) { Note = LostCommits.Note };
+            return new(MemberPhase.LeftAlone) { Note = LostCommits.Note, HasLostCommits = true };
         }
 
         if (server.IsDelayed)

@@ -343,6 +343,7 @@ public sealed class MemberState
             WantsToRejoin = _move.WantsToRejoin && !server.IsEnding,
             HasForeignWal = _move.HasForeignWal,
             Note = _move.Note,
+            HasLostCommits = _move.HasLostCommits,
             ReplacedBy = NewerGeneration.KnownTo(input, Answer),
             Unfit = _fitness.Judge(server, _roles.Last, nowMs) ?? plain.Unfit,
             IsSlow = _pace.IsSlow(server, nowMs),

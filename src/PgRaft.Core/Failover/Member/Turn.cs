@@ -46,6 +46,9 @@ internal readonly record struct Move(
     /// <summary>Why it takes no part meanwhile.</summary>
     public string? Note { get; init; }
 
+    /// <summary>See <see cref="DatabaseReport.HasLostCommits"/>.</summary>
+    public bool HasLostCommits { get; init; }
+
     /// <summary>See <see cref="Turn.HasForeignWal"/>.</summary>
     public bool HasForeignWal { get; init; }
 

@@ -43,6 +43,7 @@ public sealed class GenerationScenarios
         Assert.Equal(commits, cluster.Invariants.Commits);
         Assert.Equal(replaced, cluster.Nodes.Select(n => n.Server.Replaced));
         Assert.Equal(Newer.Reason, cluster.Row(1).Note);
+        Assert.Equal("left_behind", cluster.Row(1).NoteCode);
     }
 
     [Fact]
@@ -81,6 +82,7 @@ public sealed class GenerationScenarios
 
         Assert.Null(cluster[1].Server.Replaced);
         Assert.Equal(LostCommits.Note, cluster.Row(1).Note);
+        Assert.Equal("lost_commits", cluster.Row(1).NoteCode);
         Assert.StartsWith(
             "acknowledged commits were lost, which the old primary still has; the primary",
             cluster.State!.Events.Single(e => e.From == 1).Cause, StringComparison.Ordinal);

@@ -19,6 +19,7 @@ public sealed class RejoinNoteScenarios
         cluster[1].Side = 1;
         cluster.Run(8000);
         Assert.StartsWith("it has begun a rewind", cluster.Row(1).Note, StringComparison.Ordinal);
+        Assert.Equal("rejoining", cluster.Row(1).NoteCode);
 
         cluster[1].Side = 0;
         cluster.Settle();

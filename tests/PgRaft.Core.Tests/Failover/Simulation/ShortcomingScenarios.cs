@@ -21,6 +21,7 @@ public sealed class ShortcomingScenarios
         var cluster = Start(SyncMode.Sync, [], NoLocale, []);
 
         Assert.Matches("would fail .*database shop: it lacks de_DE", cluster.Row(2).Note);
+        Assert.Equal("shortcoming", cluster.Row(2).NoteCode);
         Assert.Equal(DatabaseState.Degraded, cluster.Raft.GetStatus().State);
         Assert.Equal([3], cluster.State!.Quorums[^1].Standbys);
         Assert.False(cluster.Raft.Order(o => o.SwitchOver(2)));

@@ -65,6 +65,7 @@ public sealed class SlotScenarios
 
         Assert.Equal([3], cluster.State!.Quorums[^1].Standbys);
         Assert.Matches("lacks 2 replication slots", cluster.Row(2).Note);
+        Assert.Equal("lacks_slots", cluster.Row(2).NoteCode);
         Assert.Equal(DatabaseState.Degraded, cluster.Raft.GetStatus().State);
         Assert.False(cluster.Raft.Order(o => o.SwitchOver(2)));
         cluster.Order(o => o.SwitchOver(0));
@@ -113,6 +114,7 @@ public sealed class SlotScenarios
         cluster.Run(10_000);
 
         Assert.Matches("lacks 1 replication slot.*it does not start", cluster.Row(2).Note);
+        Assert.Equal("problem", cluster.Row(2).NoteCode);
     }
 
     [Fact]
