@@ -1,5 +1,9 @@
 \echo Use "ALTER EXTENSION pgraft UPDATE TO '1.4'" to load this file. \quit
 
+-- This script runs as a superuser, and users may have created functions and operators in the extension's
+-- schema.  So that schema is not searched, and a new object must name its own.
+SET LOCAL search_path = pg_catalog, pg_temp;
+
 -- Records of the cluster
 
 CREATE FUNCTION pgraft.get_records(prefix text DEFAULT '', linearizable boolean DEFAULT false)
