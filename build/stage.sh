@@ -8,7 +8,7 @@
 # The copy keeps the absolute layout below the stage (PGRAFT_STAGE, default
 # artifacts/stage): PostgreSQL finds its libraries and share directory relative
 # to its own binary, so they must be real files and not links.  PostgreSQL itself
-# is copied only when its version or place changed; pgraft's files every time.
+# is copied only when its version, place or libraries changed; pgraft's files every time.
 # A copy whose files are new is proved before it is called good: a throwaway
 # server must load pgraft from there.
 # Prints the copy's bin directory as its only line on standard output.
@@ -26,13 +26,15 @@ copy_tree()
     cp -RL --preserve=mode,timestamps "$1/." "$PGRAFT_STAGE$1/"
 }
 
-# The word before the version changes with the way the copy is made.
+# The word before the version changes with the way the copy is made.  The list of libraries
+# changes when an extension is installed.
 postgres_identity()
 {
     local bindir
     bindir=$("$PG_CONFIG" --bindir)
-    printf 'relocatable %s %s %s\n' "$("$PG_CONFIG" --version)" "$bindir" \
-        "$(stat -Lc '%s %Y' "$bindir/postgres")"
+    printf 'relocatable %s %s %s %s\n' "$("$PG_CONFIG" --version)" "$bindir" \
+        "$(stat -Lc '%s %Y' "$bindir/postgres")" \
+        "$(find "$("$PG_CONFIG" --pkglibdir)/" -maxdepth 1 -name '*.so' ! -name 'pgraft*' | LC_ALL=C sort | cksum)"
 }
 
 # The programs of a conda package look for their files at fixed paths: conda has put the place of

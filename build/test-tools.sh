@@ -25,6 +25,16 @@ needs_tools_of()
     return 1
 }
 
+# The extensions of the lived-in cluster, if the PostgreSQL is Debian's.
+extensions_missing()
+{
+    local libraries
+    libraries=$("$PG_CONFIG" --pkglibdir 2>/dev/null) || return 0
+    [[ $libraries =~ ^/usr/lib/postgresql/([0-9]+)/lib$ ]] || return 0
+    [ -f "$libraries/pgaudit.so" ] || printf 'postgresql-%s-pgaudit\n' "${BASH_REMATCH[1]}"
+    [ -f "$libraries/pg_cron.so" ] || printf 'postgresql-%s-cron\n' "${BASH_REMATCH[1]}"
+}
+
 # To cut servers off from one another, to make certificates, and to wait for what has ended
 # (build/test.sh); file systems that lose their power; a browser for the status page.
 packages_missing()
@@ -53,6 +63,7 @@ packages_missing()
         /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || printf 'python3-psycopg2\n'
         [ -d /usr/lib/python3/dist-packages/sqlalchemy ] || printf 'python3-sqlalchemy\n'
         command -v npm >/dev/null || printf 'npm\n'
+        extensions_missing
     fi
     if needs_tools_of verify; then
         command -v shellcheck >/dev/null || printf 'shellcheck\n'
@@ -139,6 +150,11 @@ main()
     local -a packages servers
     chosen=$(chosen_set "${1:?everyday, slow, release or long?}")
     mapfile -t tiers < <(tiers_of "$chosen")
+
+    # The names of the extensions' packages depend on the PostgreSQL that this installs.
+    if [ "$chosen" != everyday ] && needs_tools_of cli && ! "$PG_CONFIG" --version >/dev/null 2>&1; then
+        "$PGRAFT_ROOT/build/setup.sh"
+    fi
     mapfile -t packages < <(packages_missing)
     mapfile -t servers < <(servers_missing)
     tell ${packages[@]+"${packages[@]}"} ${servers[@]+"${servers[@]}"}

@@ -10,6 +10,9 @@ public abstract class BackupTest : ProgramTest
 
     private protected string Repo { get; private set; } = "";
 
+    /// <summary>NAME=VALUE, for the program on each new host.</summary>
+    private protected string[] HostVariables { get; set; } = [];
+
     private protected string Tool => $"{_tools}/pgbackrest";
 
     private protected static Task<string> RowsAsync(Site site) =>
@@ -45,7 +48,8 @@ public abstract class BackupTest : ProgramTest
         }
 
         var site = await NewSiteAsync();
-        site.Variables = [$"PATH={_tools}:{Environment.GetEnvironmentVariable("PATH")}"];
+        site.Variables =
+            [$"PATH={_tools}:{Environment.GetEnvironmentVariable("PATH")}", .. HostVariables];
         return site;
     }
 

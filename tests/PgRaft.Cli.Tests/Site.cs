@@ -8,6 +8,9 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 {
     public const int Killed = 137;
 
+    /// <summary>The superuser's password, on a server that asks for one.</summary>
+    public const string Password = "secret of the superuser";
+
     private static readonly Lazy<Task<string>> Cutter = new(BuildCutterAsync);
 
     public static string Program => $"{TestRun.BinDirectory}/pgraft";
@@ -169,6 +172,9 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     public async Task<string> SqlAsync(string sql) =>
         (await Command.RunAsync("env", Psql(sql))).Trim();
 
+    public async Task<string> SqlInAsync(string database, string sql) =>
+        (await Command.RunAsync("env", [.. Psql(sql), "-d", database])).Trim();
+
     /// <summary>The answer, or the error.</summary>
     public async Task<string> TrySqlAsync(string sql) =>
         (await Command.TryRunAsync("env", Psql(sql))).Output.Trim();
@@ -180,7 +186,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     public Task PgCtlAsync(params string[] arguments) => Command.RunAsync(
         "env",
         [
-            "STARTED_BY=hand", .. OnHost,
+            "STARTED_BY=hand", .. Variables.Where(v => v.Split('=')[0] == "PGPASSFILE"), .. OnHost,
             .. TestRun.IsRoot ? (string[])["runuser", "-u", TestRun.ServerUser, "--"] : [],
             $"{TestRun.BinDirectory}/pg_ctl", "-s", "-D", Config, "-l", $"{root}/log",
             .. arguments,
@@ -215,6 +221,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     private string[] Psql(string sql) =>
     [
+        $"PGPASSWORD={Password}",
         .. OnHost, $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", "@pgraft", "-p", $"{Port}",
         "-U", TestRun.SuperUser, "-c", sql,
     ];
