@@ -275,6 +275,21 @@ pgraft_next_text(PgraftResponse *response, bool *isnull)
 }
 
 /*
+ * Returns the next text without any conversion, or NULL.  This is for paths, whose bytes have
+ * nothing to do with the database's encoding.
+ */
+char *
+pgraft_next_raw_text(PgraftResponse *response)
+{
+	uint32		length;
+
+	if (!take_tag(response, PGRAFT_VALUE_TEXT))
+		return NULL;
+	length = (uint32) get_le(take(response, 4), 4);
+	return pnstrdup(take(response, length), length);
+}
+
+/*
  * Returns the next text of an error, or NULL.  A conversion error would hide what the answer
  * says about the outcome, so characters that the database's encoding may lack become question
  * marks.
@@ -282,12 +297,9 @@ pgraft_next_text(PgraftResponse *response, bool *isnull)
 char *
 pgraft_next_error_text(PgraftResponse *response)
 {
-	uint32		length;
+	char	   *raw = pgraft_next_raw_text(response);
 
-	if (!take_tag(response, PGRAFT_VALUE_TEXT))
-		return NULL;
-	length = (uint32) get_le(take(response, 4), 4);
-	return make_portable(pnstrdup(take(response, length), length));
+	return raw == NULL ? NULL : make_portable(raw);
 }
 
 /*

@@ -60,6 +60,7 @@ extern bool pgraft_next_bool(PgraftResponse *response, bool *isnull);
 extern int32 pgraft_next_int32(PgraftResponse *response, bool *isnull);
 extern int64 pgraft_next_int64(PgraftResponse *response, bool *isnull);
 extern text *pgraft_next_text(PgraftResponse *response, bool *isnull);
+extern char *pgraft_next_raw_text(PgraftResponse *response);
 extern char *pgraft_next_error_text(PgraftResponse *response);
 extern void pgraft_skip_value(PgraftResponse *response);
 

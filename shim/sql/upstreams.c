@@ -426,7 +426,7 @@ pgraft_try_upstreams(int32 *count)
 		{
 			bool		isnull;
 			int32		node_id = pgraft_next_int32(&response, &isnull);
-			char	   *conninfo = text_to_cstring(pgraft_next_text(&response, &isnull));
+			char	   *conninfo = pgraft_next_raw_text(&response);
 
 			*count += try_upstream(&libpq, node_id, conninfo, &findings[*count], &results);
 		}

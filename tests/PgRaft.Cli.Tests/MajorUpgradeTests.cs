@@ -14,7 +14,8 @@ public sealed class MajorUpgradeTests : PoolerTest
         await StartAsync(first, second);
         await first.SqlAsync("""
             SELECT pgraft_kv_put('colour', 'green');
-            CREATE UNLOGGED TABLE scratch AS SELECT 5 AS i
+            CREATE UNLOGGED TABLE scratch AS SELECT 5 AS i;
+            ALTER DATABASE template1 SET default_transaction_read_only = on
             """);
         await first.ExpectAsync(0, "", "config", "set", "lock_timeout=77s");
         var load = new PooledLoad(2, await JoinPoolerAsync(Join));

@@ -2,7 +2,7 @@
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
-public sealed class RemovalTests : ProgramTest
+public sealed class RemovalTests : LivedInTest
 {
     [Fact]
     public async Task A_cluster_is_taken_apart_host_by_host_and_its_last_server_goes_on_alone()
@@ -37,6 +37,30 @@ public sealed class RemovalTests : ProgramTest
         }
 
         await first.ExpectAsync(0, "pgraft join", first.Init);
+    }
+
+    [Fact]
+    public async Task The_users_libraries_and_slots_stay_and_no_secret_or_role_does()
+    {
+        var last = await StartLivedInAsync(2);
+        string earlier = $"{last.Home}/old.20260301-020000";
+        await last.SqlAsync($"COPY (SELECT) TO PROGRAM 'mkdir {earlier}; cat >{earlier}/secret'");
+        await Sites[0].ExpectAsync(0, "removed and stopped", "remove", "--here");
+        await last.ExpectAsync(0, "Backups have ended", "backup", "end");
+
+        await last.CutAtEachStepAsync("remove", "--here");
+
+        Assert.Equal($"{Preloaded}|lagging|pgraft_admin pgraft_monitor", await last.SqlAsync("""
+            SELECT current_setting('shared_preload_libraries'),
+                (SELECT string_agg(slot_name, ' ') FROM pg_replication_slots),
+                (SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles
+                WHERE rolname ~ '^pgraft')
+            """));
+        Assert.False(Directory.Exists(earlier));
+
+        // The first host's own file has the list, and a later change there must count.
+        Assert.DoesNotContain(
+            "preload", File.ReadAllText($"{Sites[0].Data}/postgresql.auto.conf"));
     }
 
     [Fact]

@@ -55,12 +55,14 @@ internal static class ClusterRoles
     }
 
     /// <summary>Returns the statements that drop pgraft's roles, or null if none of them
-    /// exists.</summary>
+    /// exists. Tokens alone do not count, because a removal by release 1.3 has left them.
+    /// </summary>
     public static string? HowToDrop(Session session) => (string?)session.Value($"""
         (SELECT format('DROP OWNED BY %s; DROP ROLE %1$s;', string_agg(rolname, ', '))
         FROM pg_roles
-        WHERE rolname IN ('pgraft_join', '{Role}') OR rolname ~ '^pgraft_pooler_[0-9a-f]+$'
-        HAVING count(*) > 0)
+        WHERE rolname IN ('pgraft_join', '{Role}')
+            OR rolname ~ '^pgraft_(pooler_[0-9a-f]+|token_[0-9a-z]+)$'
+        HAVING bool_or(NOT starts_with(rolname, 'pgraft_token_')))
         """);
 
     public static bool Exist(Session session) =>

@@ -123,6 +123,10 @@ internal sealed class Session : IDisposable
         Endpoint server, string user, string password, int seconds) =>
         new(server, seconds, LoginOf(user, password, OwnConnections.Options));
 
+    /// <summary>The SQL expression with which <see cref="Bytes"/> avoids a conversion.</summary>
+    public static string Base64Of(string expression) =>
+        $@"encode(decode(replace({expression}, '\', '\\'), 'escape'), 'base64')";
+
     public void ShowWarnings(Output output) => _connection.Notice += (_, notice) => output.Step(
         notice.Notice.InvariantSeverity == "WARNING" ? "Warning" : "Notice",
         notice.Notice.MessageText.Replace("pgraft: ", ""));
@@ -157,6 +161,16 @@ internal sealed class Session : IDisposable
         Execute($"SELECT to_json({expression})::text", arguments) is { } json
             ? JsonNode.Parse(json)
             : null;
+
+    /// <summary>Returns a text's bytes as the server has them. Paths and the values of
+    /// configuration files need this, because they are not in the database's encoding.</summary>
+    public byte[] Bytes(string expression, params object?[] arguments) =>
+        Convert.FromBase64String(Execute($"SELECT {Base64Of(expression)}", arguments) ?? "");
+
+    /// <summary>Returns a setting with the bytes that its file has. An unknown setting is
+    /// empty.</summary>
+    public string Setting(string name) =>
+        RawText.Decode(Bytes("current_setting($1::text, true)", name));
 
     public bool IsTrue(string condition, params object?[] arguments) =>
         (bool?)Value(condition, arguments) == true;

@@ -1,6 +1,5 @@
 // What a host that has only a token can ask a member for.
 // Threading: one thread. Failure: CommandException with the likely cause.
-using System.Text.Json;
 using Npgsql;
 using PgRaft.Cli.Member;
 
@@ -22,7 +21,7 @@ internal static class TokenLogin
     }
 
     public static Enrollment Fetch(Session session) =>
-        session.Value("pgraft.enroll()").Deserialize(SetupJson.Default.Enrollment)!;
+        Enrollment.Parse(session.Bytes("pgraft.enroll()::text"));
 
     public static Session LogIn(Endpoint member, JoinToken token)
     {

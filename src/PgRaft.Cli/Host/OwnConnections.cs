@@ -69,6 +69,19 @@ internal static class OwnConnections
     public static string Options { get; } =
         string.Join(' ', SessionSettings.Select(setting => $"-c {setting.Replace(" ", @"\ ")}"));
 
+    /// <summary>Returns the environment for those of PostgreSQL's programs that work in the users'
+    /// databases as the caller. No setting of a role or a database gets in their way.</summary>
+    /// <param name="major">The oldest version of PostgreSQL to which the program connects.</param>
+    /// <param name="options">Further options for its sessions.</param>
+    public static string[] ToolVariables(int major, string options = "") =>
+    [
+        $"PGOPTIONS={Options} -c default_transaction_read_only=off -c synchronous_commit=local "
+            + (major >= FirstWithTransactionTimeout ? "-c transaction_timeout=0 " : "") + options,
+        Environment.GetEnvironmentVariable("PGPASSWORD") is { } password
+            ? $"PGPASSWORD={password}"
+            : "PGPASSWORD",
+    ];
+
     public static bool IsAmong(string[] beginnings, string variable) =>
         beginnings.Any(beginning => variable.StartsWith(beginning, StringComparison.Ordinal));
 

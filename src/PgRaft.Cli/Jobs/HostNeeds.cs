@@ -24,13 +24,13 @@ internal sealed class HostNeeds(LocalServer server)
 
     // Only recent minor releases have output_plugin_libraries. A role or a database may have its
     // own value, and then no plugin counts as refused.
-    private const string Plugins = """
+    private const string Plugins = $"""
         SELECT plugin, slot_name, coalesce(
             plugin <> ALL (SELECT btrim(name, ' "') FROM string_to_table(allowed, ',') name)
                 AND allowed IS NOT NULL AND NOT EXISTS (
                     SELECT FROM pg_db_role_setting, unnest(setconfig) setting
                     WHERE starts_with(setting, 'output_plugin_libraries=')), false) AS is_refused
-        FROM pg_replication_slots, current_setting('output_plugin_libraries', true) allowed
+        FROM {UsersSlots.Relation}, current_setting('output_plugin_libraries', true) allowed
         WHERE plugin IS NOT NULL ORDER BY slot_name
         """;
 

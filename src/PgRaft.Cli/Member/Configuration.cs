@@ -38,7 +38,7 @@ internal sealed class Configuration(LocalServer server, Installation installatio
 
     /// <summary>The saved copy of pgraft.conf, for a reinit of a server that has lost its data
     /// directory.</summary>
-    public string Saved => Files.Read($"{server.Home}/{FileName}");
+    public string Saved => Files.TryRead($"{server.Home}/{FileName}") ?? "";
 
     /// <summary>Whether TLS is on for clients, with files that this host has.</summary>
     public bool HasTls => Current("ssl") == "on"

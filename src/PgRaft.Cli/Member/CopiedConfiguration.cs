@@ -129,9 +129,10 @@ internal sealed class CopiedConfiguration(LocalServer server, Configuration conf
         foreach (var (name, value) in enrollment.ReadSharedSettings())
         {
             // Each question starts a process, so the second one is asked only if the two values are
-            // spelled differently.
+            // spelled differently. The answers are read as UTF-8, and so is the value for them.
+            string shown = Encoding.UTF8.GetString(RawText.Encode(value));
             string? present = configuration.Find(name);
-            if ((present == value ? present : configuration.With(name, value)) is not { } taken)
+            if ((present == shown ? present : configuration.With(name, shown)) is not { } taken)
             {
                 output.Step("Warning", $"the cluster's value of {name} is not valid on this host");
             }

@@ -4,6 +4,7 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.Unicode;
 using PgRaft.Cli.Host;
 using PgRaft.Core.Failover;
 
@@ -40,6 +41,25 @@ internal sealed record Enrollment(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public NewSecrets? Rotation { get; init; }
 
+    /// <summary>The bytes of those settings that are not UTF-8, which a JSON string cannot hold.
+    /// It is null if there are none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Dictionary<string, byte[]>? RawSettings { get; init; }
+
+    /// <param name="json">The answer of pgraft.enroll(), without any conversion.</param>
+    public static Enrollment Parse(byte[] json)
+    {
+        Enrollment As(Encoding encoding) =>
+            JsonSerializer.Deserialize(encoding.GetString(json), SetupJson.Default.Enrollment)!;
+
+        return Utf8.IsValid(json) ? As(Encoding.UTF8) : As(Encoding.UTF8) with
+        {
+            RawSettings = As(Encoding.Latin1).Settings
+                .Select(s => (s.Key, Bytes: Encoding.Latin1.GetBytes(s.Value)))
+                .Where(s => !Utf8.IsValid(s.Bytes)).ToDictionary(),
+        };
+    }
+
     public static bool IsOfOneHost(string setting) => SettingScopes.IsOfOneHost(setting);
 
     public static Enrollment Read(LocalServer server) => JsonSerializer.Deserialize(
@@ -51,6 +71,9 @@ internal sealed record Enrollment(
 
     /// <summary>Returns the settings that every server should have.</summary>
     public IEnumerable<KeyValuePair<string, string>> ReadSharedSettings() => Settings
+        .Select(s => RawSettings?.GetValueOrDefault(s.Key) is { } bytes
+            ? new(s.Key, RawText.Decode(bytes))
+            : s)
         .UnionBy(SafeDefaults.Where(s => Major > 14 || s.Key != "archive_library"), s => s.Key)
         .Where(s => !IsOfOneHost(s.Key));
 

@@ -32,6 +32,9 @@ internal static class MemberFiles
     public const string Joined = "postgresql.conf";
     public const string Journal = "setup.json";
     public const string Lock = "lock";
+
+    /// <summary>The names of directories with an earlier membership's files begin so.</summary>
+    public const string Old = "old.";
     public const string PgBackRest = "pgbackrest";
     public const string Rotation = "rotation";
     public const string StateCopy = "state";

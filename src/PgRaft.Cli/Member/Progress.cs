@@ -54,6 +54,10 @@ internal sealed record Progress
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsLastMember { get; init; }
 
+    /// <summary>In a removal: the user's preloaded libraries, which the server keeps.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string[]? Libraries { get; set; }
+
     /// <summary>In a join: the data stays, and is rewound if it has to be.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsRewind { get; init; }

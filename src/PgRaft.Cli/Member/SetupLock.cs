@@ -59,7 +59,7 @@ internal sealed class SetupLock : IDisposable
     /// still need the votes.</summary>
     public static string SetAside(LocalServer server)
     {
-        string aside = $"{server.Home}/old.{DateTime.UtcNow:yyyyMMdd-HHmmss}";
+        string aside = $"{server.Home}/{MemberFiles.Old}{DateTime.UtcNow:yyyyMMdd-HHmmss}";
         Files.CreateDirectory(aside);
         foreach (string name in MemberFiles.OfMembership
             .Where(name => Path.Exists($"{server.Home}/{name}")))

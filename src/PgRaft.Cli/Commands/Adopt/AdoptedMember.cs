@@ -144,8 +144,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
         using var session = Server.Postmaster is null || Server.IsStopping
             ? null
             : Wait.Get(Output, Options.StallLimit, Open);
-        return session?.IsTrue("current_setting('pgraft.data_dir') = $1", Server.RaftDirectory)
-            == true;
+        return session?.Setting("pgraft.data_dir") == Server.RaftDirectory;
     }
 
     private Endpoint OwnAddress()

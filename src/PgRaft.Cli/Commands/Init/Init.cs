@@ -138,9 +138,8 @@ internal class Init(Journal journal, SetupOptions options, Output output)
     private bool HasPgraft()
     {
         using var session = Server.Postmaster is null || Server.IsStopping ? null : Plan.Open();
-        return session?.IsTrue(
-            $"{InitPlan.IsLoaded} AND current_setting('pgraft.data_dir', true) = $1",
-            Server.RaftDirectory) == true;
+        return session?.IsTrue(InitPlan.IsLoaded) == true
+            && session.Setting("pgraft.data_dir") == Server.RaftDirectory;
     }
 
     private void CreateCluster()

@@ -18,8 +18,6 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
 {
     public const string Verb = "remove";
 
-    private const string Libraries = "shared_preload_libraries";
-
     public override IReadOnlyList<Step> Steps =>
         [new(Progress.Preparing, Leave), new("Cleaning", Clean), new("Starting", StartAlone)];
 
@@ -103,20 +101,37 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         StopUnit.Of(Server)?.Remove(Output);
         if (Server.Major is not null)
         {
+            Progress.Libraries ??= Libraries.OfUser(Configuration.Current(Libraries.Setting));
+            Journal.Save();
             Files.Edit(Server.AutoConf, WithoutPgraft);
         }
 
         Configuration.Remove();
         Files.Delete($"{Server.Data}/pgraft_refuses_pg_rewind");
-        if (Server.Major is not null && Configuration.Current(Libraries) is var libraries
-            && ClusterSettings.ListsPgraft(libraries))
+        if (Server.Major is not null)
         {
-            // The new list goes into postgresql.auto.conf, which overrides whichever file has the
-            // line.
-            var others = libraries.Split(',').Where(name => !ClusterSettings.ListsPgraft(name));
+            KeepLibraries(Progress.Libraries!);
+        }
+
+        // The secrets of an earlier membership can still be valid: a recovery changes none.
+        foreach (string name in Files.Names(Server.Home)
+            .Where(name => name.StartsWith(MemberFiles.Old, StringComparison.Ordinal)))
+        {
+            Files.Delete($"{Server.Home}/{name}");
+        }
+    }
+
+    // Unless the user's own files have exactly these libraries, the list goes into
+    // postgresql.auto.conf, which overrides them all.
+    private void KeepLibraries(string[] wanted)
+    {
+        string present = Configuration.Current(Libraries.Setting);
+        if (ClusterSettings.ListsPgraft(present)
+            || !Libraries.OfUser(present).SequenceEqual(wanted))
+        {
             Files.Edit(Server.AutoConf, text => ConfigText.Append(
-                ConfigText.Filter(text, name => name != Libraries),
-                Files.AsBytes(ConfigText.Line(Libraries, string.Join(',', others).Trim()))));
+                ConfigText.Filter(text, name => name != Libraries.Setting),
+                Files.AsBytes(ConfigText.Line(Libraries.Setting, string.Join(',', wanted)))));
         }
     }
 
@@ -126,13 +141,14 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
     // which is deleted.
     private string WithoutPgraft(string altered)
     {
-        string own = Files.AsBytes(Files.Read(Configuration.OwnFile));
+        string own = Files.AsBytes(Files.TryRead(Configuration.OwnFile) ?? "");
         string[] present = [.. ConfigText.NamesOf(altered)];
         bool losesTls = ConfigText.Filter(own, name => name == "ssl_cert_file")
             .Contains(Files.AsBytes(Server.Home), StringComparison.Ordinal);
         string kept = ConfigText.Filter(
             own,
-            name => name is not ("" or Libraries or "include_if_exists") && !present.Contains(name)
+            name => name is not ("" or Libraries.Setting or "include_if_exists")
+                && !present.Contains(name)
                 && !(losesTls && name is "ssl" or "ssl_cert_file" or "ssl_key_file"));
         return ConfigText.Filter(ConfigText.Append(altered, kept), n => !IsWrittenByPgraft(n));
     }

@@ -58,7 +58,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
 
     // This directory receives the old member's files. Its name is unique to this restore, so a
     // later restore does not find them in its way.
-    private string OldFiles => $"{Server.Home}/old.{Progress.Copy}";
+    private string OldFiles => $"{Server.Home}/{MemberFiles.Old}{Progress.Copy}";
 
     // The first steps save the cluster's state and settings here, and the last steps read them.
     private ClusterFiles Kept => new(OldFiles);

@@ -73,6 +73,14 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
             ? "none of its members answers. They must not start again with their old data"
             : "once the restore has succeeded, the other members are removed, and later commits "
                 + "are only in the old data");
+        if (primary is not null && UsersSlots.NamesOn(primary) is [_, ..] slots)
+        {
+            output.Step(
+                "Warning",
+                $"no backup has the slots {string.Join(", ", slots)}; their consumers have to "
+                    + "begin again");
+        }
+
         control.TellOfReboot(output);
         output.Confirm("Continue?", options.IsConfirmed);
         if (primary is null)

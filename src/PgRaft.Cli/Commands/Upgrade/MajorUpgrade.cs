@@ -258,10 +258,6 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
             .. Plan.New.Major >= FirstThatKeepsStatistics ? (string[])["--missing-stats-only"] : [],
         ])
     {
-        Environment =
-        [
-            "PGOPTIONS=-c synchronous_commit=local -c statement_timeout=0 "
-                + "-c default_transaction_read_only=off",
-        ],
+        Environment = OwnConnections.ToolVariables(Plan.New.Major),
     };
 }

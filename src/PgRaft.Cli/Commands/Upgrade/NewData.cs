@@ -9,7 +9,6 @@ using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
-using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
 
@@ -33,6 +32,11 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
         FROM pg_database WHERE datname = 'template0'
         """;
 
+    private static readonly string Settings = $"""
+        SELECT name, {Session.Base64Of("setting")} AS bytes
+        FROM pg_file_settings WHERE name <> '' ORDER BY seqno
+        """;
+
     private string _superuser = "";
     private string _libraries = "";
 
@@ -44,6 +48,8 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
     private string Scripts => $"{Directory}/scripts";
 
     private string Rules => $"{Directory}/pg_hba.conf";
+
+    private string[] Variables => OwnConnections.ToolVariables(sides.Old.Major);
 
     // The places of the new WAL and tablespaces. Their number is a hash that stands where a
     // member's copy has its node id, and a join's copy a random number, so the names do not
@@ -74,7 +80,8 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
             // ones.
             if (!local.IsTrue("pg_is_in_recovery()"))
             {
-                new Rehearsal(sides.New, Directory, OldServer.Home, _superuser).Run(local);
+                new Rehearsal(sides.New, Directory, OldServer.Home, _superuser, Variables)
+                    .Run(local);
             }
         }
         finally
@@ -92,9 +99,8 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
             ExitCode.Refused, "pg_upgrade needs the database template0, which this server lacks",
             "Create it again, or move the data with pg_dumpall.");
         _superuser = (string)facts["superuser"]!;
-        _libraries = string.Join(',', ((string)facts["libraries"]!).Split(',')
-            .Where(name => !ClusterSettings.ListsPgraft(name))
-            .Select(name => name.Trim(' ', '"').Replace("$libdir/", "")));
+        _libraries = string.Join(',', Libraries.OfUser((string)facts["libraries"]!)
+            .Select(name => name.Trim('"').Replace("$libdir/", "")));
         if ($"{sides.Old.Data}{sides.Old.Config}{_libraries}".AsSpan().ContainsAny("'\"$`\\"))
         {
             throw new CommandException(
@@ -205,9 +211,10 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
             ("synchronous_standby_names", ""), ("logging_collector", "off"),
             ("log_destination", "stderr"), ("huge_pages", "off"), ("shared_buffers", "128MB"),
         ];
-        var settings = local
-            .Rows("SELECT name, setting FROM pg_file_settings WHERE name <> '' ORDER BY seqno")
-            .Select(row => (Name: (string)row!["name"]!, Value: (string)row["setting"]!))
+        var settings = local.Rows(Settings)
+            .Select(row => (
+                Name: (string)row!["name"]!,
+                Value: RawText.Decode(Convert.FromBase64String((string)row["bytes"]!))))
             .Where(s => sides.Debian is null || s.Name != DebianClusters.ObsoleteSetting);
         Files.WritePrivate(
             $"{Directory}/postgresql.conf",
@@ -251,7 +258,8 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
                 $"--username={_superuser}", $"--socketdir={OldServer.Home}",
                 .. transfer == Transfer.Copy ? [] : (string[])[$"--{transfer}".ToLowerInvariant()],
                 .. options,
-            ]);
+            ],
+            variables: Variables);
         if (result.Status != 0)
         {
             throw new CommandException(

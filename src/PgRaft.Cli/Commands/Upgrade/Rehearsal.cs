@@ -13,7 +13,9 @@ namespace PgRaft.Cli.Commands;
 /// <param name="trial">A data directory of it, which the caller removes.</param>
 /// <param name="sockets">A directory that only the server's user may enter.</param>
 /// <param name="superuser">The name of the superuser, which is the same on both servers.</param>
-internal sealed class Rehearsal(Side side, string trial, string sockets, string superuser)
+/// <param name="variables">The environment that pg_upgrade gets too.</param>
+internal sealed class Rehearsal(
+    Side side, string trial, string sockets, string superuser, string[] variables)
 {
     private const string Port = "50434";
 
@@ -60,7 +62,7 @@ internal sealed class Rehearsal(Side side, string trial, string sockets, string 
         var result = Programs.TryRun(
             side.Installation.PathOf(program),
             [$"--username={superuser}", "--no-password", .. arguments],
-            variables: [$"PGDATABASE={database}"]);
+            variables: [$"PGDATABASE={database}", .. variables]);
         if (result.Status != 0)
         {
             throw new CommandException(

@@ -33,17 +33,15 @@ internal sealed class UpgradePlan(
 
     private const string Situation = """
         SELECT mode, (SELECT sum(pg_database_size(oid)) FROM pg_database)::bigint AS bytes,
-            current_setting('pgraft.data_dir') AS data_dir,
             current_setting('archive_mode') <> 'off' AS archives,
             current_setting('archive_command') AS archive_command,
             EXISTS (SELECT FROM pg_subscription) AS has_subscriptions
         FROM pgraft.failover
         """;
 
-    private const string Slots = """
+    private const string Slots = $"""
         SELECT slot_name, active, slot_type = 'logical' AND $1::boolean AS is_kept
-        FROM pg_replication_slots WHERE NOT temporary AND slot_name !~ '^pgraft_([0-9]+|fetch)$'
-        ORDER BY slot_name
+        FROM {UsersSlots.Relation} WHERE NOT temporary ORDER BY slot_name
         """;
 
     private readonly ClusterAccess _cluster = new(server, output);
@@ -159,7 +157,7 @@ internal sealed class UpgradePlan(
             : !local.MayCall("pgraft.try_upgrade")
                 ? ("an upgrade needs the extension's version 1.3",
                     "Finish the upgrade of pgraft, and run ALTER EXTENSION pgraft UPDATE.")
-            : (string?)situation["data_dir"] != server.RaftDirectory
+            : local.Setting("pgraft.data_dir") != server.RaftDirectory
                 ? ($"pgraft.data_dir is not \"{server.RaftDirectory}\"",
                     "Upgrade by hand, as by-hand.md says.")
             : (string?)situation["mode"] == "strict" && !wish.StaysStrict

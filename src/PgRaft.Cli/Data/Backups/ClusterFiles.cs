@@ -23,7 +23,7 @@ internal sealed class ClusterFiles(string data)
     {
         Files.Delete(Directory);
         Files.CreateDirectory(Directory);
-        var all = primary.Value("pgraft.enroll()").Deserialize(SetupJson.Default.Enrollment)!;
+        var all = TokenLogin.Fetch(primary);
         var open = all with { Secret = "", Passfile = "", Authority = "", AuthorityKey = null };
         Files.WritePrivate(Settings, JsonSerializer.Serialize(open, SetupJson.Default.Enrollment));
         primary.SaveState(State);
