@@ -54,7 +54,7 @@ public abstract class BackupTest : ProgramTest
     }
 
     /// <summary>The first is the primary, and its table has the number 1. Its database is no copy
-    /// of other tests', whose tablespaces would keep a restore off this machine.</summary>
+    /// of other tests', whose servers a restore would take for this cluster's.</summary>
     private protected async Task<(Site[] Sites, JsonNode Invitation)> StartAsync(
         int count, string settings = "")
     {

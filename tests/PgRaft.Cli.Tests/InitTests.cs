@@ -5,7 +5,7 @@ using PgRaft.Cli.Member;
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
-public sealed class InitTests : ProgramTest
+public sealed class InitTests : LivedInTest
 {
     [Fact]
     public async Task Libraries_options_and_the_log_stay_and_a_second_run_restarts_nothing()
@@ -62,6 +62,22 @@ public sealed class InitTests : ProgramTest
 
         Assert.Equal(before, (site.Pid, site.Configuration()));
         Assert.False(Directory.Exists(site.Home));
+    }
+
+    [Fact]
+    public async Task A_policy_against_its_statements_is_found_before_the_restart()
+    {
+        var site = await NewLivedInServerAsync();
+        await site.SqlAsync(ForbidGrants);
+        var before = (site.Pid, site.Configuration());
+
+        string refusal = await site.ExpectAsync(3, "roles: no grants today", site.Init);
+
+        Assert.Contains("pg_stat_statements", refusal);
+        Assert.Equal(before, (site.Pid, site.Configuration()));
+        await site.SqlAsync("DROP EVENT TRIGGER forbid");
+        await site.ExpectAsync(5, "needs a restart", [.. site.Init, "--no-restart"]);
+        Assert.Equal("", await site.SqlAsync("SELECT oid FROM pg_roles WHERE rolname ~ 'pgraft'"));
     }
 
     // Its certificate is of a kind for which there is no channel binding.

@@ -8,6 +8,14 @@ namespace PgRaft.Cli.Tests;
 
 public abstract class LivedInTest : BackupTest
 {
+    /// <summary>A policy that pgraft's own statements break.</summary>
+    private protected const string ForbidGrants = """
+        CREATE FUNCTION forbid() RETURNS event_trigger LANGUAGE plpgsql
+            AS $$BEGIN RAISE 'no grants today'; END$$;
+        CREATE EVENT TRIGGER forbid ON ddl_command_start WHEN TAG IN ('GRANT', 'CREATE EXTENSION')
+            EXECUTE FUNCTION forbid()
+        """;
+
     private const string Objects = $"""
         {TestPooler.CreateUser};
         ALTER ROLE CURRENT_USER PASSWORD '{Site.Password}';

@@ -2,7 +2,7 @@
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
-public sealed class RestoreTests : BackupTest
+public sealed class RestoreTests : LivedInTest
 {
     private const string Archives = "archive_mode = on\n";
 
@@ -89,43 +89,48 @@ public sealed class RestoreTests : BackupTest
     [Fact]
     public async Task The_whole_cluster_goes_back_in_time_and_a_wrong_target_costs_nothing()
     {
-        var (sites, _) = await StartAsync(3, Archives);
-        var first = sites[0];
-        await first.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
-        await InsertAsync(first, 2);
-        await first.SqlAsync("SELECT pg_create_restore_point('before it''s gone')");
-        await InsertAsync(first, 3);
-        await first.SqlAsync("SELECT pgraft_kv_put('colour', 'red')");
+        var primary = await StartLivedInAsync(3);
+        await InsertAsync(primary, 2);
+        await primary.SqlAsync(ForbidGrants);
+        await primary.SqlAsync("SELECT pg_create_restore_point('before it''s gone')");
+        await InsertAsync(primary, 3);
+        await primary.SqlAsync("SELECT pgraft_kv_put('colour', 'red')");
 
-        await first.ExpectAsync(3, "can only go back in time", "restore");
-        await first.ExpectAsync(3, "go back only to", "restore", "--to", "2 hours ago");
-        await sites[1].ExpectAsync(3, "not the primary", "restore", "--to", "1s ago");
-        await first.ExpectAsync(5, "ends before that target", "restore", "--to-point", "misspelt");
-        using (File.Open($"{first.Home}/pgbackrest/backup.lock", FileMode.Open))
-        {
-            await first.ExpectAsync(3, "a backup or a restore is", "restore", "--to", "1s ago");
-        }
+        await primary.ExpectAsync(3, "go back only to", "restore", "--to", "2 hours ago");
+        await Sites[0].ExpectAsync(3, "not the primary", "restore", "--to", "1s ago");
+        Assert.Contains("no backup has the slots lagging;", await primary.ExpectAsync(
+            5, "ends before that target", "restore", "--to-point", "misspelt"));
+        await Sites[0].ExpectAsync(0, "The backups restore", "backup", "verify");
+        await primary.AwaitHealthyAsync();
+        await InsertAsync(primary, 4);
+        await AwaitPooledRowsAsync("1 2 3 4");
+        await primary.SqlAsync("CHECKPOINT");
+        string table = await primary.SqlAsync("SELECT pg_relation_filepath('t')");
+        byte[] rows = File.ReadAllBytes($"{primary.Data}/{table}");
 
-        await first.AwaitHealthyAsync();
-        await InsertAsync(first, 4);
+        var invitation = await primary.JsonAsync("restore", "--to-point", "before it's gone");
 
-        var invitation = await first.JsonAsync("restore", "--to-point", "before it's gone");
+        // The page's header says how many rows it has.
+        Assert.Equal(rows[12..16], File.ReadAllBytes($"{invitation["old_data"]}/{table}")[12..16]);
 
-        Assert.True(Directory.Exists($"{invitation["old_data"]}/base"));
-        Assert.Contains("read-only", await sites[1].TrySqlAsync("INSERT INTO t VALUES (9)"));
-        foreach (var site in sites[1..])
+        // Node 1 has the tablespace's own directory. The wrong target has left no copy in it.
+        Assert.Equal(3, Directory.GetDirectories(
+            Directory.GetDirectories($"{Sites[0].Data}/pg_tblspc").Single(), "pgraft.*").Length);
+        Assert.Contains("read-only", await Sites[0].TrySqlAsync("INSERT INTO t VALUES (9)"));
+        foreach (var site in Sites.Except([primary]))
         {
             await site.ExpectAsync(0, "has joined", site.Join(invitation));
         }
 
-        await first.AwaitHealthyAsync();
-        await first.AwaitAsync(0, "Node 2 is the primary", "switchover", "--to", "2");
-        await InsertAsync(sites[1], 5);
-        Assert.Equal("1 2 5", await RowsAsync(sites[1]));
-        Assert.Equal("red", await sites[1].SqlAsync("SELECT pgraft_kv_get('colour')"));
+        await primary.AwaitHealthyAsync();
+        string id = await Sites[0].SqlAsync("SHOW pgraft.node_id");
+        await primary.AwaitAsync(0, $"Node {id} is the primary", "switchover", "--to", id);
+        await InsertAsync(Sites[0], 5);
+        await AwaitPooledRowsAsync("1 2 5");
+        Assert.Equal("red", await Sites[0].SqlAsync("SELECT pgraft_kv_get('colour')"));
 
         // The repository follows the new generation.
-        await ArchiveAsync(sites[1]);
+        await ArchiveAsync(Sites[0]);
         Assert.Equal("1 2 5", await RowsOfCopyAsync());
     }
 
@@ -156,7 +161,10 @@ public sealed class RestoreTests : BackupTest
     public async Task A_copy_stops_at_a_time_and_neither_listens_nor_archives()
     {
         var (sites, _) = await StartAsync(1, Archives);
+        await sites[0].SqlAsync(
+            $"CREATE TABLESPACE gone LOCATION '{await TestRun.NewDirectoryAsync("space")}'");
         await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await sites[0].SqlAsync("DROP TABLESPACE gone");
         await InsertAsync(sites[0], 2);
         await Poll.UntilAsync(
             "the backup is old enough",
@@ -169,15 +177,6 @@ public sealed class RestoreTests : BackupTest
         Assert.Equal("1 2", await RowsOfCopyAsync("--to", time));
 
         Assert.Empty(Directory.GetFiles(Repo, "*.history", SearchOption.AllDirectories));
-        await sites[0].ExpectAsync(3, "is in use", "restore", "--copy", "--repo", Repo);
-
-        string space = await TestRun.NewDirectoryAsync("space");
-        await sites[0].SqlAsync($"CREATE TABLESPACE space LOCATION '{space}'");
-        var beside = await NewHostAsync();
-        await beside.ExpectAsync(3, "has tablespaces", "restore", "--copy", "--repo", Repo);
-        await sites[0].ExpectAsync(3, "has tablespaces", "backup", "verify");
-        await sites[0].ExpectAsync(3, "has tablespaces", "restore", "--to", time);
-        Assert.Empty(Directory.GetFileSystemEntries(beside.Root));
     }
 
     [Theory]
@@ -214,10 +213,14 @@ public sealed class RestoreTests : BackupTest
             $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", host.Data, "-p", "5432", "-U",
             TestRun.SuperUser, "-d", "postgres", "-c", """
             SELECT string_agg(i::text, ' ' ORDER BY i), current_setting('archive_mode'),
-                current_setting('listen_addresses'), current_setting('shared_preload_libraries')
+                current_setting('listen_addresses'), current_setting('shared_preload_libraries'),
+                (SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'cron|logical'),
+                (SELECT count(*) FROM pg_ls_dir('pg_tblspc') link
+                WHERE link::oid NOT IN (SELECT oid FROM pg_tablespace)),
+                current_setting('max_worker_processes')
             FROM t
             """)).Trim().Split('|', 2);
-        Assert.Equal("off||", answer[1]);
+        Assert.Equal($"off||{Preloaded}|0|0|0", answer[1]);
         return answer[0];
     }
 }

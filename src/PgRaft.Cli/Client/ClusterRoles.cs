@@ -43,6 +43,37 @@ internal static class ClusterRoles
         session.Value(EndTokens);
     }
 
+    /// <summary>Tries the statements for the extension, the roles and a token, and rolls them back.
+    /// The server need not have loaded pgraft. After a failure the session is of no use.</summary>
+    /// <param name="session">A superuser's session.</param>
+    /// <param name="updates">Whether an older version of the extension will be updated.</param>
+    /// <param name="advice">What the user can do if the database refuses them.</param>
+    public static void Rehearse(Session session, bool updates, string advice)
+    {
+        string[] libraries = Libraries.OfUser(session.Setting(Libraries.Setting));
+        var login = new ReplicationLogin(JoinToken.NewPassword());
+        try
+        {
+            Install(session, login, updates ? "ALTER EXTENSION pgraft UPDATE" : "", end: "");
+            session.Value(
+                "pgraft.add_token('trial'::text, $1::text, interval '1 hour')",
+                ReplicationLogin.VerifierOf(login.Password));
+            session.Value(EndTokens);
+            session.Execute("ROLLBACK");
+        }
+        catch (CommandException e) when (e.SqlState is not null)
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"the database postgres refuses pgraft's extension or roles: {e.Message}",
+                "The cause can be an event trigger, an object of the same name, or a preloaded "
+                    + $"library ({string.Join(", ", libraries.DefaultIfEmpty("there is none"))}). "
+                    + "A password policy must accept SCRAM verifiers, as with "
+                    + $"credcheck.encrypted_password_allowed = on. {advice}",
+                e.Detail);
+        }
+    }
+
     /// <summary>Drops pgraft's roles. The extension stays, because the user may have had it
     /// before.</summary>
     public static void Drop(Session session)
@@ -68,7 +99,8 @@ internal static class ClusterRoles
     public static bool Exist(Session session) =>
         session.IsTrue("to_regrole($1) IS NOT NULL", Role);
 
-    private static void Install(Session session, ReplicationLogin login, string update)
+    private static void Install(
+        Session session, ReplicationLogin login, string update, string end = "COMMIT")
     {
         string schema = session.IsTrue("to_regnamespace('public') IS NULL") ? "pgraft" : "public";
         session.Execute($"""
@@ -97,7 +129,7 @@ internal static class ClusterRoles
                 pgraft.add_token, pgraft.revoke_token TO {Role};
             GRANT USAGE ON SCHEMA pgraft TO pgraft_join;
             GRANT EXECUTE ON FUNCTION pgraft.enroll TO pgraft_join;
-            COMMIT
+            {end}
             """);
     }
 }

@@ -35,7 +35,7 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
 
     private string Partial => $"{_server.Data}/{_progress.Copy}";
 
-    private Places Places => PlacesOf(_server, _progress.CopyNumber);
+    public Places Places => PlacesOf(_server, _progress.CopyNumber);
 
     /// <summary>Whether the data comes from a member, as a backup does that other tools have made
     /// and restored. Its commits wait for the standbys of that cluster.</summary>
@@ -129,10 +129,7 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
             _progress.Copy);
         Discard();
         MakeRoom(primary);
-        _progress.Copy =
-            DataNames.PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
-        _progress.CopyNumber ??= RandomNumberGenerator.GetInt32(LeastCopyNumber, int.MaxValue);
-        journal.Save();
+        NameCopy();
         if (command is null)
         {
             output.Step("Copy", $"from {primary.Server}, after a checkpoint there");
@@ -144,6 +141,15 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
         }.Run(Identify(primary.Server), _progress.Old is { } old ? Places.Of(old.Aside) : []);
         Places.Flush(Partial);
         MakeStandby(Partial);
+    }
+
+    /// <summary>Saves the names of a new copy's directories, before any of them is made.</summary>
+    public void NameCopy()
+    {
+        _progress.Copy =
+            DataNames.PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
+        _progress.CopyNumber ??= RandomNumberGenerator.GetInt32(LeastCopyNumber, int.MaxValue);
+        journal.Save();
     }
 
     /// <summary>Removes a copy of which nothing is in place.</summary>

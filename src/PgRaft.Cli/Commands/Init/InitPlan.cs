@@ -367,6 +367,7 @@ internal sealed class InitPlan(
                     + $"and run in psql: {statements}");
         }
 
+        ClusterRoles.Rehearse(session, updates: true, "Nothing was changed.");
         CheckChanges(session, membership, settings);
         control.TellOfReboot(output);
         output.Confirm(

@@ -8,6 +8,7 @@ using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
@@ -29,10 +30,9 @@ internal sealed class Drill(PgBackRest tool, Output output)
         }
 
         string partial = $"{target.Data}.pgraft-partial";
-        var (result, installation) = Restore(partial, wish, copy =>
+        var (result, installation) = Restore(partial, null, wish, copy =>
         {
             copy.Detach();
-            copy.Control.Stop();
             Files.Delete(target.Data);
             Files.Rename(partial, target.Data);
         });
@@ -61,7 +61,7 @@ internal sealed class Drill(PgBackRest tool, Output output)
         JsonObject result;
         try
         {
-            (result, _) = Restore(directory, RecoveryWish.Latest, copy =>
+            (result, _) = Restore(directory, cluster.Server, RecoveryWish.Latest, copy =>
             {
                 output.Step("Check", "every table and index of every database");
                 copy.Check();
@@ -96,14 +96,18 @@ internal sealed class Drill(PgBackRest tool, Output output)
     // Restores into the directory, and calls "use" while the server runs. Whatever is left in the
     // directory afterwards is removed.
     private (JsonObject Result, Installation Installation) Restore(
-        string directory, RecoveryWish wish, Action<RestoredCopy> use)
+        string directory, LocalServer? member, RecoveryWish wish, Action<RestoredCopy> use)
     {
         var catalog = Catalog.Read(tool);
         var recovery = wish.In(catalog);
         var installation = Installation.Find(new(directory, directory), catalog.Major);
-        var copy = new RestoredCopy(directory, tool, installation, output);
+        var copy = new RestoredCopy(directory, tool, installation, output)
+        {
+            Beside = member ?? Array.Find(
+                ServerFinder.All(), found => installation.SystemId(found.Data) == catalog.SystemId),
+        };
         copy.Remove();
-        RestoredCopy.RequireFitHost(catalog, recovery, directory, installation);
+        DataCopy.RequireRoom(directory, catalog.Choose(recovery.Label, null).Bytes);
         try
         {
             copy.Fetch(recovery);

@@ -1,11 +1,11 @@
 // pgraft restore: a new generation of the cluster begins on this host, from a backup.
 //
 // The backup is restored and recovered first, while the old data stays in use: a target that is not
-// reached costs nothing. Only then are the old members removed, and the new timeline is archived.
+// reached costs nothing, and the later steps are tried there (RestoreRehearsal.cs). Only then are
+// the old members removed, and the new timeline is archived.
 // The generation gets a new secret and a new replication password, so no old member can reach it.
 // Threading: one thread. Failure: CommandException; see Runner.
 using System.Net;
-using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
@@ -52,7 +52,11 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
 
     private PgBackRest Tool => field ??= PgBackRest.Of(Server);
 
-    private RestoredCopy Copy => new(CopyDirectory, Tool, Installation, Output);
+    private RestoredCopy Copy => new(CopyDirectory, Tool, Installation, Output)
+    {
+        Beside = Plan.WasMember || Progress.Old?.SystemId == Membership.SystemId ? Server : null,
+        Places = Data.Places,
+    };
 
     private string CopyDirectory => $"{Server.Data}/{DataNames.Unsaved}{Progress.Copy}";
 
@@ -115,9 +119,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     private void Fetch()
     {
         Discard();
-        Progress.Copy =
-            DataNames.PartialName + RandomNumberGenerator.GetHexString(8, lowercase: true);
-        Journal.Save();
+        Data.NameCopy();
         Copy.Fetch(Plan.Recovery);
         if (!Plan.WasMember)
         {
@@ -156,13 +158,15 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
 
     private void Replay()
     {
+        var copy = Copy;
         try
         {
-            _end = Copy.Replay(Plan.Recovery, keepsWal: true);
+            _end = copy.Replay(Plan.Recovery, keepsWal: true);
+            new RestoreRehearsal(Journal, copy, Configuration).Run();
         }
         finally
         {
-            Copy.Control.Stop();
+            copy.Control.Stop();
         }
     }
 
@@ -190,7 +194,9 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             return;
         }
 
+        // The state is saved twice: the first time shows that it can be, while all members remain.
         using var primary = BackupRun.OpenPrimary(Server);
+        Kept.Write(primary);
         Generation.RemoveOthers(primary);
         Kept.Write(primary);
         RequireNoRival();

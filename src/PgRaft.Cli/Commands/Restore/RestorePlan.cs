@@ -61,7 +61,7 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
             .. new ClusterAccess(server, output).SavedServers().Values,
         ];
         RequireSilence(members);
-        RestoredCopy.RequireFitHost(catalog, recovery, server.Data, installation);
+        CopyTablespaces.RequireRoom(server, catalog.Choose(recovery.Label, null).Bytes);
         var old = DataCopy.FindOld(server, installation);
         var membership = earlier is null
             ? PlanMembership(catalog, recovery.Label, old, installation)

@@ -1,19 +1,23 @@
 // A backup that is restored into a directory, and recovered there as a server that is harmless: it
-// has no port, loads no library, runs no subscription and archives nothing. Its own configuration
-// is in the directory, so it stays harmless whoever starts it.
+// has no port, archives nothing, and has tablespaces of its own. It loads the user's libraries, but
+// has no room for a background worker, so none of their jobs runs, and no subscription. Its own
+// configuration is in the directory, so it stays harmless whoever starts it.
 // Threading: one thread. Failure: CommandException. Each method can be repeated, except Fetch.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
-using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
 internal sealed class RestoredCopy(
     string directory, PgBackRest tool, Installation installation, Output output)
 {
+    // With this setting, ordinary event triggers do not fire. One that refuses DDL could not be
+    // switched off in a backup, and one that reports DDL would do so in production's name.
+    private const string NoTriggers = "session_replication_role=replica";
+
     private static readonly string[] ConfigFiles =
         ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"];
 
@@ -30,9 +34,19 @@ internal sealed class RestoredCopy(
 
     private readonly LocalServer _server = new(directory, directory);
 
+    /// <summary>This host's server of the same database, if it is known to have one.</summary>
+    public LocalServer? Beside { get; init; }
+
+    /// <summary>See <see cref="CopyTablespaces"/>.</summary>
+    public Places? Places { get; init; }
+
+    public CopyLibraries Preloaded => field ??= new(_server, installation, output);
+
     public ClusterFiles ClusterFiles => new(directory);
 
     public ServerControl Control => new(_server, installation, new([], LogFile, [], null));
+
+    private CopyTablespaces Tablespaces => new(directory, Places);
 
     private string LogFile => $"{ClusterFiles.Directory}/recovery.log";
 
@@ -45,35 +59,17 @@ internal sealed class RestoredCopy(
         : end["backup"] is { } label ? $"the data of backup {label}, and no later commit"
         : "the restored data";
 
-    public static void RequireFitHost(
-        Catalog catalog, Recovery recovery, string directory, Installation installation)
-    {
-        DataCopy.RequireRoom(directory, catalog.Choose(recovery.Label, null).Bytes);
-
-        // The WAL names a tablespace by its path, so a recovery beside a server of the same
-        // database would write into that server's files.
-        var running = Files.Names("/proc").Where(name => name.All(char.IsAsciiDigit))
-            .Where(pid => File.Exists($"/proc/{pid}/cwd/{ControlFile.Name}"))
-            .Select(pid => $"/proc/{pid}/cwd");
-        foreach (string data in ServerFinder.All().Select(server => server.Data).Concat(running))
-        {
-            if (HasTablespaces(data) && installation.SystemId(data) == catalog.SystemId)
-            {
-                throw new CommandException(
-                    ExitCode.Refused,
-                    $"the database in \"{Libc.RealPath(data)}\" has tablespaces, into which a "
-                        + "recovery on this host would write",
-                    "Restore on a host that has no server of this database.");
-            }
-        }
-    }
-
     /// <summary>Fetches the backup into the directory, which must be empty or missing.</summary>
     public void Fetch(Recovery recovery)
     {
         output.Step("Restore", recovery.Text);
         Files.CreateDirectory(directory);
-        tool.Run("restore", $"--pg1-path={directory}", $"--set={recovery.Label}", "--type=none");
+        tool.Run(
+        [
+            "restore", $"--pg1-path={directory}", $"--set={recovery.Label}", "--type=none",
+            .. Tablespaces.Map(tool, recovery.Label),
+        ]);
+        Tablespaces.Fence();
         Files.CreateDirectory(Originals);
         foreach (string name in ConfigFiles)
         {
@@ -104,10 +100,10 @@ internal sealed class RestoredCopy(
             ("recovery_target_action", "promote"), ("recovery_target_time", recovery.Time),
             ("recovery_target_name", recovery.Point),
         ]);
+        Preloaded.Write(Beside);
         try
         {
-            Control.Start();
-            Wait.For(output, StallLimit, WhyNotReady);
+            Start();
         }
         catch (CommandException) when (Files.Read(LogFile).Contains("before configured recovery"))
         {
@@ -121,6 +117,7 @@ internal sealed class RestoredCopy(
                         + "the archive has, which soon includes a recent mistake.");
         }
 
+        Tablespaces.Release();
         using var session = Open();
         var end = session.Row("""
             SELECT pg_walfile_name(pg_current_wal_lsn()) AS segment,
@@ -142,7 +139,28 @@ internal sealed class RestoredCopy(
         LaterState.Take(session, ClusterFiles);
         end.Remove("segment");
         (end["backup"], end["end_lsn"]) = (recovery.Label, Wal.Format(lsn));
+        Preloaded.Write(Beside);
         return end;
+    }
+
+    /// <summary>Starts the recovered server again with further settings, and opens a session for
+    /// pgraft's changes. The server keeps its WAL for the archive.</summary>
+    public Session Reopen(params (string Name, string? Value)[] settings)
+    {
+        Control.Stop();
+        Configure([("archive_mode", "on"), .. settings]);
+
+        // A restore that release 1.3 has begun has no libraries yet.
+        if (!Files.Exists(_server.AutoConf))
+        {
+            Preloaded.Write(Beside);
+        }
+
+        Start();
+        var session = Open();
+        session.AllowWrites();
+        session.Execute($"SET {NoTriggers}");
+        return session;
     }
 
     /// <summary>Checks the running server with pg_amcheck, and checks that the cluster's files can
@@ -154,7 +172,10 @@ internal sealed class RestoredCopy(
         using var session = Open();
         installation.Run(new Tool(
             "pg_amcheck", "--all", "--install-missing", $"--host={directory}",
-            $"--port={session.Server.Port}", $"--username={session.Value("current_user")}"));
+            $"--port={session.Server.Port}", $"--username={session.Value("current_user")}")
+        {
+            Environment = OwnConnections.ToolVariables(_server.Major!.Value, $"-c {NoTriggers}"),
+        });
     }
 
     public void Remove()
@@ -164,18 +185,19 @@ internal sealed class RestoredCopy(
             installation.Run(new Tool("pg_ctl", "stop", "--mode=immediate", "-D", directory));
         }
 
+        Tablespaces.Remove();
         Files.Delete(directory);
     }
 
     public Session Open() => Session.OpenLocal(_server, Session.Patient);
 
     /// <summary>Removes the settings of the recovery from a copy that will not become a member, so
-    /// that it no longer needs the repository.</summary>
+    /// that it no longer needs the repository. It stops the server, once that has shown that it
+    /// starts without them.</summary>
     public void Detach()
     {
-        Configure([]);
-        using var session = Open();
-        session.Value("pg_reload_conf()");
+        Reopen(("archive_mode", "off")).Dispose();
+        Control.Stop();
     }
 
     /// <summary>Archives the server's new timeline, which thereby becomes the highest in the
@@ -183,13 +205,8 @@ internal sealed class RestoredCopy(
     /// <param name="change">What is done in the database before that.</param>
     public void Archive(Action<Session> change)
     {
-        Control.Stop();
-        Configure(
-            [("archive_mode", "on"), ("archive_command", $"{tool.CommandOfCopy} archive-push %p")]);
-        Control.Start();
-        using (var session = Open())
+        using (var session = Reopen(("archive_command", $"{tool.CommandOfCopy} archive-push %p")))
         {
-            session.AllowWrites();
             change(session);
             session.Value("pg_switch_wal()");
         }
@@ -218,17 +235,23 @@ internal sealed class RestoredCopy(
         }
     }
 
-    // A directory that cannot be read counts as having none: its server may just have ended, or may
-    // belong to another user.
-    private static bool HasTablespaces(string data)
+    // Each repetition has one obstacle less, so they come to an end.
+    private void Start()
     {
         try
         {
-            return Files.Names($"{data}/pg_tblspc") is [_, ..];
+            Control.Start();
+            Wait.For(output, StallLimit, WhyNotReady);
         }
-        catch (IOException)
+        catch (CommandException)
         {
-            return false;
+            string log = Files.Read(LogFile);
+            if (!Preloaded.LeaveOutMissing(log) && !Tablespaces.AdmitNew(log, Beside, installation))
+            {
+                throw;
+            }
+
+            Start();
         }
     }
 
@@ -240,7 +263,7 @@ internal sealed class RestoredCopy(
         [
             ("listen_addresses", ""), ("unix_socket_directories", "."),
             ("unix_socket_permissions", "0700"), ("port", "5432"),
-            ("max_logical_replication_workers", "0"),
+            ("max_worker_processes", "0"), ("max_logical_replication_workers", "0"),
             ("max_replication_slots", "100"), ("wal_log_hints", "on"), ("lc_messages", "C"),
             ("wal_level", control.Field("wal_level setting")),
             .. Limits.Select(limit => (limit.Name, control.Field(limit.Label))), .. settings,
