@@ -58,13 +58,19 @@ public sealed class RejoinProgramTests : ServerTest
         var stranger = await StrangerAsync();
         string other = $"{stranger.DataDirectory}/pg_wal";
         await ScatteredData.MakeStrangeAsync(standby);
+
+        // Otherwise a copy of the primary would make up for the first mistake.
+        string closed = $"{primary.DataDirectory}/closed";
+        await Command.TryRunAsServerUserAsync("install", "-m0", "/dev/null", closed);
+        string OfPrimary(string options) =>
+            $"chmod 600 {closed}; {Backup} {options}; chmod 0 {closed}";
         (string Command, string Note)[] mistakes =
         [
             ("touch ran", "has no %p"),
             ("echo 'ERROR: no repository' %p; exit 7", "command: ERROR: no repository /.*copy$"),
             ($"{Backup} '{Standby.ConnectionTo(stranger)}'", "its system identifier is"),
-            ($"{Backup} %c && rm %p/backup_label", "lacks backup_label"),
-            ($"{Backup} %c -X none", "set restore_command"),
+            ($"{OfPrimary("%c")} && rm %p/backup_label", "lacks backup_label"),
+            (OfPrimary("%c -X none"), "set restore_command"),
             ($"ln -s {other} %p/pg_wal", "has left links"),
         ];
         foreach (var (command, note) in mistakes)
@@ -76,9 +82,15 @@ public sealed class RejoinProgramTests : ServerTest
         Assert.NotEmpty(Directory.GetFiles(other));
         Assert.False(File.Exists($"{standby.DataDirectory}/ran"));
         Assert.DoesNotContain("(place)", standby.Log(), StringComparison.Ordinal);
-        await UseAsync(standby, $"{Backup} \"%c\"", isRunning: true);
+        await UseAsync(standby, OfPrimary("\"%c\""), isRunning: true);
         await cluster.FollowedAsync(primary, Patience);
         Assert.Equal(["pgraft.2.1"], ScatteredData.OwnEntriesIn(ScatteredData.WalOf(standby)));
+
+        File.Delete(closed);
+        await ScatteredData.MakeStrangeAsync(standby);
+        await UseAsync(standby, ": %p; exit 8", isRunning: false);
+        await cluster.FollowedAsync(primary, Patience);
+        Assert.Matches("so the primary is copied: .*8", standby.Log());
     }
 
     [Fact]

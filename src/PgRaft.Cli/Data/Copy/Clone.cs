@@ -41,13 +41,31 @@ internal sealed class Clone(TaskSettings settings, Places places)
         RequireRoom(source, ".");
         var command =
             settings.CloneCommand.Trim() == "" ? null : new CloneCommand(settings.CloneCommand);
+        try
+        {
+            Make(source, command);
+        }
+        catch (IOException e) when (command is not null)
+        {
+            // A member must not stay away because something outside the cluster is broken. If the
+            // primary cannot be copied either, the note has the first error, and the log both.
+            TaskRunner.ThrowIfStopped();
+            ServerLog.Write($"the clone command has failed, so the primary is copied: {e.Message}");
+            if (!ServerLog.Try(() => Make(source, command: null)))
+            {
+                throw;
+            }
+        }
+
+        new Exchange(places).Seal();
+    }
+
+    private void Make(Source source, CloneCommand? command) =>
         new CopyMaker(places, Copy, command, ServerLog.Write)
         {
             Options = [$"--label={OwnLabel}"],
             HasArchive = settings.HasRestoreCommand,
         }.Run(source, places.Of("."));
-        new Exchange(places).Seal();
-    }
 
     // Keeps the old data as Aside. If the data directory holds only a stub, the old data is in Old,
     // or in Copy if the rewind had nearly finished.
