@@ -55,6 +55,7 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
                 "Use \"pgraft init --no-restart\", or run this before the server starts.");
         }
 
+        using var watcher = server.Postmaster is { } pid ? StopWatcher.Begin(pid) : null;
         if (server.Postmaster is not null && Run("stop", "--mode=fast") is var first
             && server is { Postmaster: not null, IsStopping: false })
         {
