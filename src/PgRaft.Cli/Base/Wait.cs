@@ -7,6 +7,10 @@ namespace PgRaft.Cli.Base;
 
 internal static class Wait
 {
+    /// <summary>The members notice within this time that a server has come or gone.</summary>
+    public static readonly TimeSpan Settling = TimeSpan.FromSeconds(15);
+
+    private static readonly TimeSpan RefusalRest = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan TellAfter = TimeSpan.FromSeconds(2);
 
@@ -51,6 +55,34 @@ internal static class Wait
             return null;
         });
         return result;
+    }
+
+    /// <summary>Tries again for the time of <see cref="Settling"/> while the cluster refuses, or
+    /// has no leader. Both mean that nothing was done. The last refusal is thrown as it
+    /// is.</summary>
+    /// <param name="output">Shows the reason.</param>
+    /// <param name="mayPass">Returns false if waiting cannot help.</param>
+    /// <param name="attempt">The check or the order.</param>
+    public static void WhileRefused(Output output, Func<bool> mayPass, Action attempt)
+    {
+        for (var clock = Stopwatch.StartNew(); ;)
+        {
+            try
+            {
+                attempt();
+                return;
+            }
+            catch (CommandException e) when (e.Code is ExitCode.Refused or ExitCode.Unavailable
+                && clock.Elapsed < Settling)
+            {
+                output.Progress("Waiting", e.Message);
+                Pause(RefusalRest);
+                if (!mayPass())
+                {
+                    throw;
+                }
+            }
+        }
     }
 
     public static void Pause(TimeSpan time) => Thread.Sleep(time);

@@ -6,17 +6,33 @@ namespace PgRaft.Cli.Client;
 
 internal static class Sparing
 {
-    public static void Require(Session session, int nodeId)
+    /// <summary>Waits a little for a cluster that is still settling after a change. The login also
+    /// shows that the primary's rules admit this host.</summary>
+    public static void Require(ClusterAccess cluster, int nodeId, Output output)
     {
-        if (WhyNeeded(session, nodeId) is { } reason)
+        bool mayPass = true;
+        Wait.WhileRefused(output, () => mayPass, () =>
         {
-            throw new CommandException(
-                ExitCode.Refused, $"node {nodeId} cannot be spared: {reason}",
-                RoleOf(session, nodeId) == "primary"
-                    ? "Run \"pgraft switchover\" first."
-                    : "See \"pgraft status\".");
-        }
+            using var primary = cluster.OpenPrimary();
+            string? role = RoleOf(primary, nodeId);
+            mayPass = role is not (null or "primary")
+                && primary.IsTrue("(SELECT count(*) > 2 FROM pgraft.nodes)");
+            if (WhyNeeded(primary, nodeId) is { } reason)
+            {
+                throw new CommandException(
+                    ExitCode.Refused, $"node {nodeId} cannot be spared: {reason}",
+                    role == "primary"
+                        ? "Run \"pgraft switchover\" first."
+                        : "See \"pgraft status\".");
+            }
+        });
     }
+
+    /// <summary>Takes a node out of the cluster. The leader refuses while the others are not up to
+    /// date, which passes.</summary>
+    public static void Remove(Session session, int nodeId, Output output) => Wait.WhileRefused(
+        output, () => RoleOf(session, nodeId) != "primary",
+        () => session.Value($"{session.Schema}.pgraft_remove_node($1::integer)", nodeId));
 
     /// <summary>Returns the reason as a clause, or null if the server can be stopped now.</summary>
     public static string? WhyNeeded(Session session, int nodeId)

@@ -3,8 +3,7 @@
 // it runs:
 //
 //   sh on host2           in a shell on that host, and must succeed; "sql" runs in psql
-//   sh on host2 retried   is repeated until it succeeds, because the cluster may refuse it at first
-//   sh on host2 until     is repeated until it also prints what the page shows
+//   sh on host2 until     is repeated until it succeeds, and prints what the page shows
 //   sh on host2 exit 6    must end with that status
 //
 // Threading: one tour at a time. Failure: each block that differs, with all that it has printed.
@@ -30,7 +29,7 @@ public sealed partial class TourTests : ProgramTest
     private readonly List<string> _differences = [];
     private ManualHosts _hosts = null!;
 
-    [GeneratedRegex(@"^(sh|sql) on host(\d)( until| retried)?(?: exit (\d))?$")]
+    [GeneratedRegex(@"^(sh|sql) on host(\d)( until)?(?: exit (\d))?$")]
     internal static partial Regex Label();
 
     [Fact]
@@ -140,8 +139,7 @@ public sealed partial class TourTests : ProgramTest
             ShownOutput.FirstMissing(block.Output ?? "", printed.Output);
         var result = await RepeatAsync(
             host, commands,
-            printed => !label[3].Success || (printed.Status == status
-                && (label[3].Value == " retried" || Missing(printed) is null)));
+            printed => !label[3].Success || (printed.Status == status && Missing(printed) is null));
         Assert.True(result.Status == status, $"{place}: status {result.Status}\n{result.Output}");
         if (Missing(result) is { } line)
         {

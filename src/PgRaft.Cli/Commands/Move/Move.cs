@@ -25,7 +25,7 @@ internal sealed class Move(SetupOptions options, LocalServer server, Output outp
         var control = new ServerControl(server, installation, launch);
         control.RequireRights();
         output.Confirm("This restarts the server. Continue?", options.IsConfirmed);
-        RequireSpared(before);
+        Sparing.Require(_cluster, before.NodeId, output);
 
         control.Stop();
         if (moved.CertificateFile is null)
@@ -64,13 +64,6 @@ internal sealed class Move(SetupOptions options, LocalServer server, Output outp
         }
 
         return moved;
-    }
-
-    // The login also shows that the primary's rules admit this host.
-    private void RequireSpared(LocalMember member)
-    {
-        using var primary = Wait.Get(output, options.StallLimit, _cluster.OpenPrimary);
-        Sparing.Require(primary, member.NodeId);
     }
 
     private void Configure(Configuration configuration, LocalMember before, LocalMember moved)

@@ -30,6 +30,7 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         FROM (SELECT current_setting('pgraft.replica_of') <> '' AS is_replica) kind
         """;
 
+    private const string HasMajority = "(SELECT quorum FROM pgraft.health)";
     private const string IsAlone = "(SELECT count(*) = 1 FROM pgraft.nodes)";
 
     private static readonly TimeSpan ReplayRest = TimeSpan.FromSeconds(1);
@@ -44,6 +45,7 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         {
             journal.RequireSame(Promotion.Verb, options);
             using var local = Session.OpenLocal(cluster.Server, Session.Patient);
+            AwaitVerdict(local, membership.Member);
             own = PositionOf(local);
             if (membership.Member.IsReplica)
             {
@@ -59,7 +61,8 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
                 RequireBest(local, own);
                 output.Step("State", "settings and stored keys as far as this member knows them");
                 Confirm(own, options.IsConfirmed);
-                local.Value($"{local.Schema}.pgraft_recover_cluster($1)", membership.Cluster);
+                Wait.WhileRefused(output, () => !local.IsTrue(HasMajority), () => local.Value(
+                    $"{local.Schema}.pgraft_recover_cluster($1)", membership.Cluster));
             }
         }
 
@@ -87,6 +90,15 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
     private static (long, ulong, bool) Rank(JsonObject server) => (
         (long?)server["timeline"] ?? 0, Wal.ParseLsn((string?)server["lsn"] ?? "") ?? 0,
         !(bool)server["is_replica"]!);
+
+    // For some seconds after the loss a member still believes in its majority. This returns when it
+    // has noticed the loss, or when a majority has confirmed a read.
+    private void AwaitVerdict(Session local, LocalMember member) =>
+        Wait.For(output, 2 * Wait.Settling, () =>
+            member.IsReplica || local.IsTrue($"NOT {HasMajority}")
+            || CoreSocket.IsMember(cluster.Server.RaftDirectory) is not null
+                ? null
+                : "this member does not know yet whether it has a majority");
 
     // A standby that has restarted tells how much WAL it has only by replaying it.
     private JsonObject PositionOf(Session server)

@@ -67,21 +67,27 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         membership.Launch = isRunning ? Launch.Of(server) : membership.Launch;
         new ServerControl(server, installation, membership.Launch).RequireRights();
 
-        // The question comes before the checks, because roles may change while it waits for an
-        // answer.
+        var cluster = new ClusterAccess(server, output);
+        Sparing.Require(cluster, membership.Member.NodeId, output);
+        using (var primary = cluster.OpenPrimary())
+        {
+            DataCopy.RequireRoom(server, primary);
+        }
+
+        var old = DataCopy.FindOld(server, installation);
         output.Confirm(
             $"This stops the server, and sets the data in {server.Data} aside. Continue?",
             options.IsConfirmed);
-        using var primary = new ClusterAccess(server, output).OpenPrimary();
-        Sparing.Require(primary, membership.Member.NodeId);
-        DataCopy.RequireRoom(server, primary);
+
+        // Roles may have changed while the question waited for its answer.
+        Sparing.Require(cluster, membership.Member.NodeId, output);
         var journal = earlier with
         {
             Progress = new()
             {
                 Verb = Verb,
                 WasRunning = isRunning,
-                Old = DataCopy.FindOld(server, installation),
+                Old = old,
             },
         };
         journal.Save();

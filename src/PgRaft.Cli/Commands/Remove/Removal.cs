@@ -71,7 +71,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         if (isListed && !isLast)
         {
             primary.Execute("SET pgraft.request_timeout = '30s'");
-            primary.Value($"{primary.Schema}.pgraft_remove_node($1::integer)", member.NodeId);
+            Sparing.Remove(primary, member.NodeId, output);
             output.Step("Cluster", $"node {member.NodeId} is no longer a member");
         }
 

@@ -22,12 +22,17 @@ internal static class WitnessRemoval
         string advice = $"Run \"pgraft remove {id}\" on a server's host";
         using var exclusive = new SetupLock(witness);
         bool isRunning = OwnService.Witness.IsRunning(witness);
-        if (isRunning && CoreSocket.IsMember(witness.RaftDirectory) is not false)
+        bool? isMember = null;
+        Wait.WhileRefused(output, () => isMember is null, () =>
         {
-            throw new CommandException(
-                ExitCode.Refused, $"this witness is node {id}, and has not heard of its removal",
-                $"{advice} first. If the cluster is gone, stop the witness first.");
-        }
+            if (isRunning && (isMember = CoreSocket.IsMember(witness.RaftDirectory)) is not false)
+            {
+                throw new CommandException(
+                    ExitCode.Refused,
+                    $"this witness is node {id}, and has not heard of its removal",
+                    $"{advice} first. If the cluster is gone, stop the witness first.");
+            }
+        });
 
         if (!isRunning)
         {

@@ -1,5 +1,6 @@
 // pgraft switchover, failover, pause, resume and remove. Each is one SQL function, which decides
-// whether it is safe, and returns when it has happened. No order is ever sent twice.
+// whether it is safe, and returns when it has happened. An order is sent again only if it
+// was refused.
 // Threading: one thread. Failure: CommandException with the server's message.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
@@ -8,15 +9,50 @@ namespace PgRaft.Cli.Commands;
 
 internal sealed class Orders(ClusterAccess cluster, Output output)
 {
+    // Whether a refused switchover to node $1, or to any, is worth another try. Without a target it
+    // is not if the primary has changed or is changing, because it would then change twice.
+    private const string MayPass = """
+        EXISTS (SELECT FROM pgraft.cluster c, pgraft.failover f
+            WHERE c.role NOT IN ('witness', 'replica') AND coalesce(
+                c.node_id = $1::integer,
+                c.node_id <> f.primary_id AND f.primary_id = $2::integer AND f.phase = 'running'
+                    AND f.successor_id IS NULL))
+        """;
+
+    private const string IsReady = """
+        EXISTS (SELECT FROM pgraft.cluster
+            WHERE coalesce(node_id = $1::integer, role = 'standby') AND note IS NULL)
+        """;
+
     public ExitCode Switchover(string? target, TimeSpan? wait = null)
     {
         using var session = cluster.OpenForOrder();
         int? id = target is null ? null : NodeIdOf(session, target);
-        using var change = session.IsTrue(
-            "$1::integer = (SELECT primary_id FROM pgraft.failover)", id)
-            ? null
-            : PlannedChange.Begin(cluster, wait ?? PlannedChange.UsualLimit, output);
-        return ChangePrimary(session, "pgraft_switchover($1::integer)", id);
+        int? PrimaryId() => (int?)session.Value("(SELECT primary_id FROM pgraft.failover)");
+        int? before = PrimaryId();
+        CommandException? refusal = null;
+        Wait.WhileRefused(output, () => session.IsTrue(MayPass, id, before), () =>
+        {
+            // Clients are not held back again for an order that is bound to be refused.
+            if (refusal is not null && !session.IsTrue(IsReady, id))
+            {
+                throw refusal;
+            }
+
+            using var change = id is not null && id == PrimaryId()
+                ? null
+                : PlannedChange.Begin(cluster, wait ?? PlannedChange.UsualLimit, output);
+            try
+            {
+                ChangePrimary(session, "pgraft_switchover($1::integer)", id);
+            }
+            catch (CommandException e)
+            {
+                refusal = e;
+                throw;
+            }
+        });
+        return ExitCode.Done;
     }
 
     public ExitCode Failover(bool acceptsLoss, bool isConfirmed)
@@ -47,7 +83,7 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         using var session = cluster.OpenForOrder();
         int id = NodeIdOf(session, node);
         output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
-        session.Value($"{session.Schema}.pgraft_remove_node($1::integer)", id);
+        Sparing.Remove(session, id, output);
         return Done(
             "removed", id,
             $"Node {id} is removed. Take it out of connection strings. If its host still exists, "
