@@ -38,27 +38,26 @@ internal sealed partial class Verbs
                     VerifyBackups, "backup verify"),
                 Verb(
                     "end", "Stop archiving and making backups. The repository stays as it is.",
-                    [Yes], g => new BackupEnd(Member(g), output).Run(g.GetValue(Yes)),
-                    "backup end"),
+                    [Yes, CheckOnly], EndBackups, "backup end"),
             ],
             g => new BackupRun(Member(g)).Run(g.GetValue(Full), output), "backup", "backup --full"),
         Verb(
             "restore", "Begin the cluster again from a backup, or make a copy to read from.",
             [
                 Repo, RepoOptions, ToTime, ToPoint, Label, AsCopy, AcceptGap, .. OfMember, Port,
-                Allow, AuthorityFile, Replace,
+                Allow, AuthorityFile, Replace, CheckOnly,
             ],
             RestoreBackup,
             "restore --repo /mnt/backups/shop", "restore --to '2026-03-01 14:05'",
             "restore --copy -D /var/lib/postgresql/copy --to '10 minutes ago'"),
         Verb(
             "recover", "Continue with this server alone, if the majority will not return.",
-            [StallLimit, Yes], g => new Recover(Cluster(g), output).Run(SetupOptions.Of(g)),
-            "recover"),
+            [StallLimit, Yes, CheckOnly],
+            g => new Recover(Cluster(g), output).Run(SetupOptions.Of(g)), "recover"),
         Verb(
             "move", "Give this member another address. Restarts it.",
             [Address, CertificateFile, KeyFile, StallLimit, Yes],
-            g => new Move(SetupOptions.Of(g), Member(g), output).Run(),
+            g => Move.Run(SetupOptions.Of(g), Member(g), output),
             "move --address 10.0.1.23"),
         Verb(
             Rotate.Verb, "Replace the cluster's secrets, so that a removed host has no way in.",
@@ -87,8 +86,13 @@ internal sealed partial class Verbs
     private ExitCode SetUpBackups(ParseResult given)
     {
         var (place, every, keep) = (PlaceOf(given), TimeOf(given, Every), TimeOf(given, Keep));
-        return new BackupSetup(Member(given), output).Run(place, every, keep, given.GetValue(Yes));
+        return As(OperationTable.BackupSetup, given, server =>
+            new BackupSetup(server, output).Run(place, every, keep, given.GetValue(Yes)));
     }
+
+    private ExitCode EndBackups(ParseResult given) => As(
+        OperationTable.BackupEnd, given,
+        server => new BackupEnd(server, output).Run(given.GetValue(Yes)));
 
     private ExitCode ListBackups(ParseResult given) => PlaceOf(given) is { } place
         ? new BackupReport(null, output).List(place)
@@ -107,6 +111,11 @@ internal sealed partial class Verbs
         if (!given.GetValue(AsCopy))
         {
             return Restore.Run(SetupOptions.Of(given), Member(given), output, place, wish);
+        }
+
+        if (output.IsRehearsal)
+        {
+            throw NothingToCheck("a copy");
         }
 
         var target = given.GetValue(DataDirectory) is [_, ..] directory

@@ -5,6 +5,7 @@ using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli;
 
@@ -17,7 +18,9 @@ internal static class Program
             return (int)ServerVerb.Run();
         }
 
-        var output = new Output(arguments.Contains("--json"));
+        bool isJson = arguments.Contains("--json");
+        var output = new Output(isJson) { Ask = Terminal.HasPerson(isJson) ? Terminal.Ask : null };
+        output.Proceeding += Terminal.Outlive;
         try
         {
             IgnoreSystemAuthorities();
@@ -32,7 +35,16 @@ internal static class Program
                     $"See \"pgraft {(verb is null ? "" : $"{verb.Name} ")}--help\".");
             }
 
+            if (parsed.GetValue(Options.CheckOnly))
+            {
+                output.Rehearse();
+            }
+
             return parsed.Invoke(new() { EnableDefaultExceptionHandler = false });
+        }
+        catch (RehearsalEndException)
+        {
+            return (int)ExitCode.Done;
         }
         catch (Exception e)
         {

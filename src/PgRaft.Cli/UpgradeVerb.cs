@@ -23,11 +23,6 @@ internal sealed partial class Verbs
         HelpName = "VERSION",
     };
 
-    private static readonly Option<bool> CheckOnly = new("--check")
-    {
-        Description = "With --to: try it on all servers, show the plan, and change nothing.",
-    };
-
     private static readonly Option<string> TransferMode = new("--transfer")
     {
         Description = "With --to: link, clone or copy the files. Default: link, given a standby.",
@@ -95,8 +90,8 @@ internal sealed partial class Verbs
     private ExitCode RunUpgrade(ParseResult given)
     {
         var options = SetupOptions.Of(given);
-        bool hasOptionOfTo = given.GetValue(CheckOnly) || given.GetValue(StayStrict)
-            || given.GetValue(TransferMode) is not null;
+        bool hasOptionOfTo =
+            given.GetValue(StayStrict) || given.GetValue(TransferMode) is not null;
         return (given.GetValue(ToMajor), given.GetValue(UpgradedHost), given.GetValue(GoBack),
             given.GetValue(GiveUp), hasOptionOfTo) switch
         {
@@ -111,7 +106,7 @@ internal sealed partial class Verbs
             _ => throw new CommandException(
                 ExitCode.Usage, "upgrade needs one of --to, HOST, --back and --finish",
                 "Begin with \"pgraft upgrade --to 17 --check\" on the primary's host. Only --to "
-                    + "takes --check, --transfer and --stay-strict."),
+                    + "takes --transfer and --stay-strict."),
         };
     }
 

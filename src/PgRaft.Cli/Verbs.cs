@@ -6,6 +6,7 @@ using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Cli.Services;
+using PgRaft.Cli.Steps;
 using static PgRaft.Cli.Commands.LoginOptions;
 using static PgRaft.Cli.Member.Options;
 
@@ -53,10 +54,20 @@ internal sealed partial class Verbs(Output output)
             ? throw service.NoServer()
             : Server(given);
 
+    private static CommandException NothingToCheck(string what) => new(
+        ExitCode.Usage, $"{what} discards nothing, and has no --check", "Leave that option out.");
+
     private static TimeSpan WaitOf(ParseResult given) =>
         PlannedChange.ParseLimit(given.GetValue(ChangeWait));
 
     private ClusterAccess Cluster(ParseResult given) => new(Member(given), output);
+
+    private ExitCode As(OperationKind kind, ParseResult given, Func<LocalServer, ExitCode> run)
+    {
+        var server = Member(given);
+        using var turn = kind.Begin(server, output);
+        return run(server);
+    }
 
     private ExitCode Check(LocalServer server) =>
         new Views(new(server, output), output).Check(IncludeCheck.FindingOf(server));
@@ -76,7 +87,7 @@ internal sealed partial class Verbs(Output output)
             "join", "Copy the database to this host, and add it as a standby.",
             [
                 Contact, TokenText, TokenFile, .. OfMember, Port, Replace, CloneWith, AsWitness,
-                AsReplica, Delay, AsPooler, PoolMode, AuthorityFile, ByRewind,
+                AsReplica, Delay, AsPooler, PoolMode, AuthorityFile, ByRewind, CheckOnly,
             ],
             JoinCluster,
             "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B",
@@ -103,7 +114,7 @@ internal sealed partial class Verbs(Output output)
             "pooler -D /var/lib/pgraft-pooler"),
         Verb(
             "reinit", "Copy the database to this standby again. Its old data is set aside.",
-            [Yes, StallLimit, CloneWith],
+            [Yes, StallLimit, CloneWith, CheckOnly],
             g => Reinit.Run(SetupOptions.Of(g), Server(g), output),
             "reinit", "reinit --clone-command 'pgbackrest --stanza=db --pg1-path=%p restore'"),
         Verb(
@@ -140,7 +151,8 @@ internal sealed partial class Verbs(Output output)
         Verb(
             "switchover", "Make another server the primary, without losing a commit.",
             [To, ChangeWait],
-            g => new Orders(Cluster(g), output).Switchover(g.GetValue(To), WaitOf(g)),
+            g => As(OperationTable.Switchover, g, server =>
+                new Orders(new(server, output), output).Switchover(g.GetValue(To), WaitOf(g))),
             "switchover", "switchover --to db2 --wait 20s"),
         Verb(
             "before-stop", "Switch over if this server is the primary. systemd runs this.",
@@ -150,7 +162,8 @@ internal sealed partial class Verbs(Output output)
                 : new BeforeStop(Cluster(g), output).Run(WaitOf(g)),
             "before-stop", "before-stop --install"),
         Verb(
-            "failover", "Replace the primary now, whatever its state.", [AcceptLoss, Yes],
+            "failover", "Replace the primary now, whatever its state.",
+            [AcceptLoss, Yes, CheckOnly],
             g => new Orders(Cluster(g), output).Failover(g.GetValue(AcceptLoss), g.GetValue(Yes)),
             "failover"),
         Verb(
@@ -162,7 +175,8 @@ internal sealed partial class Verbs(Output output)
             "resume", "Resume automatic failover.", [],
             g => new Orders(Cluster(g), output).Resume(), "resume"),
         Verb(
-            "remove", "Take a server out of the cluster. Its data stays.", [Node, Here, Yes],
+            "remove", "Take a server out of the cluster. Its data stays.",
+            [Node, Here, Yes, CheckOnly],
             Remove, "remove 3", "remove 10.0.1.13", "remove --here"),
     ];
 
@@ -246,6 +260,11 @@ internal sealed partial class Verbs(Output output)
 
         string? directory = given.GetValue(DataDirectory);
         string? mode = given.GetValue(PoolMode) is { } m ? PoolerSettings.ParsePoolMode(m) : null;
+        if (output.IsRehearsal && (given.GetValue(AsPooler) || given.GetValue(AsWitness)))
+        {
+            throw NothingToCheck("a new witness or pooler");
+        }
+
         if (given.GetValue(AsPooler))
         {
             return options.IsReplica || given.GetValue(AsWitness)
@@ -269,7 +288,7 @@ internal sealed partial class Verbs(Output output)
                 .Run(contact, token.Value);
         }
 
-        var server = ServerFinder.FindOrCreate(
+        var server = output.IsRehearsal ? Server(given) : ServerFinder.FindOrCreate(
             directory, () => TokenLogin.Fetch(contact, token.Value).Major, output);
         return Join.Run(options, server, output, contact, () => token.Value);
     }

@@ -93,6 +93,25 @@ public sealed class RunnerTests : IDisposable
         Assert.Equal((ExitCode.Refused, stage), (error.Code, Stage));
     }
 
+    [Theory]
+    [InlineData("join", "Copying", "pgraft undo")]
+    [InlineData("join", "Adding", "Run it again.")]
+    [InlineData("reinit", "Placing", "--replace")]
+    [InlineData("move", "Starting", "--replace")]
+    [InlineData("remove", "Cleaning", "Run it again.")]
+    public void An_unfinished_operation_keeps_others_away_and_names_only_ways_that_work(
+        string verb, string stage, string way)
+    {
+        Write(verb, stage);
+
+        var error = Assert.Throws<CommandException>(
+            () => OperationTable.Rotation.Begin(Server, new(false)));
+
+        Assert.Equal(ExitCode.Refused, error.Code);
+        Assert.Contains(way, error.Hint);
+        Assert.Equal(way.Contains("undo"), error.Hint!.Contains("undo"));
+    }
+
     private void Write(string verb, string stage)
     {
         Directory.CreateDirectory(Server.Home);

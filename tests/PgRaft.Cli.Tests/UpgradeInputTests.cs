@@ -81,7 +81,7 @@ public sealed class UpgradeInputTests : IDisposable
             new($"{_directory}/data", _directory),
             stageOfJoin is null ? null : new() { Verb = Join.Verb, Stage = stageOfJoin });
 
-        Assert.Equal(expected, $"{found}");
+        Assert.Equal(expected, found is null ? "" : $"{(found.Command, found.CanUndo)}");
     }
 
     private Journal ReadGolden()

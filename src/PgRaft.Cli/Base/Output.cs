@@ -1,19 +1,36 @@
 // All that the program prints. A result goes to standard output, as text or as one line of JSON;
 // progress and errors go to standard error. Control characters are removed, so text from a server
 // cannot steer the terminal.
-// Threading: one thread. Failure: none.
+// Threading: one thread. Failure: none; the work continues when its terminal is gone.
 using System.Text.Json.Nodes;
 
 namespace PgRaft.Cli.Base;
+
+/// <summary>Ends a command with --check at the moment when it would begin to change
+/// something.</summary>
+internal sealed class RehearsalEndException : Exception;
 
 internal sealed class Output(bool isJson)
 {
     private const string ClearLine = "\r\e[K";
     private const int ProgressLineMs = 10_000;
 
+    private JsonArray? _plan;
     private bool _dropsResults;
+    private bool _hasProceeded;
     private bool _hasOpenLine;
     private long _lastLineMs = Environment.TickCount64;
+
+    /// <summary>It is raised when the checks are over, and changes begin.</summary>
+    public event Action? Proceeding;
+
+    /// <summary>Asks the person at the terminal. It is null in a script.</summary>
+    public Func<string, string>? Ask { get; init; }
+
+    public bool IsRehearsal => _plan is not null;
+
+    /// <summary>How many commands have come to their result.</summary>
+    public int Results { get; private set; }
 
     /// <summary>How many characters fit a line of the result; a file or a pipe takes any number.
     /// </summary>
@@ -27,14 +44,19 @@ internal sealed class Output(bool isJson)
 
     /// <summary>An output for a command that runs as part of another. Only the outer command prints
     /// a result.</summary>
-    public Output WithoutResults() => new(isJson) { _dropsResults = true };
+    public Output WithoutResults() =>
+        new(isJson) { _dropsResults = true, Ask = Ask, _plan = _plan };
+
+    /// <summary>Makes the command end before its first change.</summary>
+    public void Rehearse() => _plan = [];
 
     public void Result(JsonNode json, string text)
     {
         CloseLine();
+        Results++;
         if (!_dropsResults)
         {
-            Console.Out.WriteLine(isJson ? json.ToJsonString() : Printable(text));
+            Write(Console.Out, $"{(isJson ? json.ToJsonString() : Printable(text))}\n");
         }
     }
 
@@ -46,7 +68,11 @@ internal sealed class Output(bool isJson)
         }
     }
 
-    public void Step(string name, string text) => Tell($"{name,-9} {text}");
+    public void Step(string name, string text)
+    {
+        _plan?.Add((JsonNode)$"{name}: {text}");
+        Tell($"{name,-9} {text}");
+    }
 
     /// <summary>On a terminal each progress line replaces the last one. A log gets a line every ten
     /// seconds.</summary>
@@ -54,7 +80,7 @@ internal sealed class Output(bool isJson)
     {
         if (!Console.IsErrorRedirected)
         {
-            Console.Error.Write(ClearLine + Printable($"{name,-9} {text}"));
+            Write(Console.Error, ClearLine + Printable($"{name,-9} {text}"));
             _hasOpenLine = true;
         }
         else if (Environment.TickCount64 - _lastLineMs >= ProgressLineMs)
@@ -82,18 +108,58 @@ internal sealed class Output(bool isJson)
         }
     }
 
-    /// <summary>Asks only on a terminal. A script is taken to mean what it has ordered.</summary>
+    /// <summary>A command calls this after its checks, and before its first change. Only a person
+    /// is asked: a script is taken to mean what it has ordered.</summary>
     public void Confirm(string question, bool isConfirmed)
     {
-        if (isConfirmed || isJson || Console.IsInputRedirected || Console.IsErrorRedirected)
+        if (!isConfirmed && IsRehearsal)
         {
-            return;
+            Step("Would ask", question);
+        }
+        else if (!isConfirmed && Ask is not null)
+        {
+            CloseLine();
+            if (Ask($"{Printable(question)} [y/N] ").Trim().ToLowerInvariant()
+                is not ("y" or "yes"))
+            {
+                throw new CommandException(ExitCode.Failed, "nothing was changed");
+            }
         }
 
-        Console.Error.Write($"{Printable(question)} [y/N] ");
-        if (Console.In.ReadLine()?.Trim().ToLowerInvariant() is not ("y" or "yes"))
+        Proceed();
+    }
+
+    /// <summary>The same for a command that has no question.</summary>
+    public void Proceed()
+    {
+        EndRehearsal();
+        _hasProceeded = true;
+        Proceeding?.Invoke();
+    }
+
+    /// <summary>Prints the result of --check, and ends the command. Without that option it does
+    /// nothing.</summary>
+    public void EndRehearsal()
+    {
+        if (_plan is not null)
         {
-            throw new CommandException(ExitCode.Failed, "nothing was changed");
+            CloseLine();
+            new Output(isJson).Result(
+                new JsonObject { ["changed"] = false, ["plan"] = _plan },
+                "Nothing was changed. Without --check, the command continues from here.");
+            throw new RehearsalEndException();
+        }
+    }
+
+    private void Write(TextWriter writer, string text)
+    {
+        try
+        {
+            writer.Write(text);
+        }
+        catch (IOException) when (_hasProceeded || writer == Console.Error)
+        {
+            // The terminal is closed, or the log's disk is full. Neither may stop work half done.
         }
     }
 
@@ -101,14 +167,14 @@ internal sealed class Output(bool isJson)
     {
         CloseLine();
         _lastLineMs = Environment.TickCount64;
-        Console.Error.WriteLine(Printable(text));
+        Write(Console.Error, $"{Printable(text)}\n");
     }
 
     private void CloseLine()
     {
         if (_hasOpenLine)
         {
-            Console.Error.Write(ClearLine);
+            Write(Console.Error, ClearLine);
             _hasOpenLine = false;
         }
     }

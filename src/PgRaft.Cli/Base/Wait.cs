@@ -77,7 +77,7 @@ internal static class Wait
             {
                 output.Progress("Waiting", e.Message);
                 Pause(RefusalRest);
-                if (!mayPass())
+                if (!IsWorthIt(mayPass))
                 {
                     throw;
                 }
@@ -86,6 +86,19 @@ internal static class Wait
     }
 
     public static void Pause(TimeSpan time) => Thread.Sleep(time);
+
+    // An error of this question must not take the place of the refusal.
+    private static bool IsWorthIt(Func<bool> mayPass)
+    {
+        try
+        {
+            return mayPass();
+        }
+        catch (CommandException e)
+        {
+            return e.Code == ExitCode.Unavailable;
+        }
+    }
 
     private static string? Ask(Func<string?> whyNot)
     {

@@ -254,6 +254,9 @@ internal static class Libc
     public static extern int sigpending([Out] ulong[] signals);
 
     [DllImport("libc")]
+    public static extern int sigprocmask(int how, ulong[] signals, nint before);
+
+    [DllImport("libc")]
     public static extern int posix_spawn(
         out int process, byte[] path, ulong[] actions, ulong[] attributes, nint[] arguments,
         nint[] environment);
@@ -306,7 +309,7 @@ internal static class Libc
     private static extern int execvpe(byte[] file, nint[] arguments, nint[] environment);
 
     [DllImport("libc")]
-    private static extern nint signal(int number, nint handler);
+    public static extern nint signal(int number, nint handler);
 
     [DllImport("libc", SetLastError = true)]
     private static extern int initgroups(byte[] user, uint group);

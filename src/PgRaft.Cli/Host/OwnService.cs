@@ -91,6 +91,7 @@ internal sealed class OwnService(string verb, params string[] users)
             Libc.Remain(owner);
         }
 
+        Terminal.HearHangups();
         Environment.CurrentDirectory = own.Home;
         var pid = FileLock.TryTake(PidFile(own))
             ?? throw new CommandException(ExitCode.Refused, $"this {verb} runs already");

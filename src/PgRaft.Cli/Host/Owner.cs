@@ -6,7 +6,7 @@
 // data directory that root has named and whose whole path belongs to root. No third user can choose
 // who the owner is: as with Debian's tools, the configuration file and each link on the way must
 // belong to root or to the owner.
-// Threading: one thread only, because the user applies to the whole process. Failure:
+// Threading: one thread, but for AsOwner, because the user applies to the whole process. Failure:
 // CommandException.
 namespace PgRaft.Cli.Host;
 
@@ -14,6 +14,8 @@ internal static class Owner
 {
     // Linux follows no more links than this in one path.
     private const int MostLinks = 40;
+
+    private static readonly Lock Identity = new();
 
     private static string? _parentOfRoot;
 
@@ -59,6 +61,7 @@ internal static class Owner
             return work();
         }
 
+        using var exclusive = Identity.EnterScope();
         Libc.ActAs(0);
         try
         {
@@ -68,6 +71,14 @@ internal static class Owner
         {
             Libc.ActAs(Assumed.Id);
         }
+    }
+
+    /// <summary>Lets another thread read the owner's files, while the program is not
+    /// root.</summary>
+    public static T AsOwner<T>(Func<T> work)
+    {
+        using var exclusive = Identity.EnterScope();
+        return work();
     }
 
     /// <summary>Changes a directory's entries durably.</summary>

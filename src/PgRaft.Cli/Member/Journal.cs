@@ -54,7 +54,7 @@ internal sealed record Journal(LocalServer Server, Membership Membership, Progre
         $"this server is node {Membership.Member.NodeId} of {Membership.Cluster}",
         Progress.IsDone
             ? "\"pgraft remove\" takes a member out of its cluster."
-            : $"Run \"pgraft {Progress.Verb}\" again to finish.");
+            : $"Run \"{Progress.Command}\" again to finish.");
 
     public void Enter(string stage)
     {
@@ -113,7 +113,7 @@ internal sealed record Journal(LocalServer Server, Membership Membership, Progre
                 ExitCode.Refused,
                 $"\"pgraft {Progress.Verb}\"{(other is null ? "" : $" with another {other}")} "
                     + "has not finished",
-                "Run it again with the same options, or take it back with \"pgraft undo\".");
+                "Run it again with the same options. \"pgraft status\" shows any other way out.");
         }
     }
 }

@@ -22,6 +22,9 @@ internal static class Options
 
     public static readonly Option<bool> Yes = new("--yes", "-y") { Description = "Do not ask." };
 
+    public static readonly Option<bool> CheckOnly = Flag(
+        "--check", "Make the checks, show the plan, and change nothing.");
+
     public static readonly Option<string> Name = Text(
         "--name", "NAME", "Name of the cluster. Default: pgraft-cluster.");
 

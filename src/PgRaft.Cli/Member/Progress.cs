@@ -70,5 +70,13 @@ internal sealed record Progress
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public UpgradeProgress? Upgrade { get; init; }
 
+    /// <summary>In a move: the member at its new address.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public LocalMember? Moved { get; init; }
+
+    /// <summary>The command that continues it.</summary>
+    public string Command =>
+        Upgrade?.Command() ?? (Verb == "remove" ? "pgraft remove --here" : $"pgraft {Verb}");
+
     public bool IsDone => Stage == Done;
 }

@@ -1,5 +1,6 @@
 // What is restored, and how the host was before.
 // Threading: immutable. Failure: none.
+using System.Text.Json.Serialization;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Member;
@@ -28,6 +29,10 @@ internal sealed record RestoreProgress(
 internal sealed record Recovery(
     string Label, uint Timeline, string? Time, string? Point, string? LastSegment, ulong? ForkLsn)
 {
+    /// <summary>The target time as it was typed, such as "10 minutes ago".</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Typed { get; init; }
+
     /// <summary>Whether the recovery has ended too early. PostgreSQL does not tell: a missing file
     /// ends a recovery just as the end of the archive does.</summary>
     public bool HasGap(ulong endLsn, ulong segmentBytes) =>

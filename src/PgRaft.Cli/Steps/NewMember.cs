@@ -20,7 +20,7 @@ internal abstract class NewMember(Journal journal, SetupOptions options, Output 
 
     protected ClusterAccess Cluster => new(Server, Output) { Contacts = [Progress.Contact!] };
 
-    protected Step AddingStep => new(Adding, Add, RequireNoVote);
+    protected Step AddingStep => new(Adding, Add, RequireNoVote) { MayRefuseUndo = true };
 
     /// <summary>The command line of the server that ran here is dropped, because it would override
     /// the member's settings.</summary>

@@ -24,6 +24,9 @@ internal sealed record Step(string Name, Action Run, Action? Undo = null)
     /// </summary>
     public bool UndoesOnFailure { get; init; }
 
+    /// <summary>Its Undo refuses if the step has got far enough, so nothing advises it.</summary>
+    public bool MayRefuseUndo { get; init; }
+
     /// <summary>The Undo of a step that leaves nothing, or only what an earlier step removes.
     /// </summary>
     public static void Nothing()

@@ -3,7 +3,7 @@
 // A step's name is in the journal before its work begins, and stays there until the step is
 // complete or completely undone. So the steps before it are complete, those after it have not
 // begun, and either direction can continue after any interruption.
-// Threading: one thread, under SetupLock. Failure: CommandException that says how to continue.
+// Threading: one thread, within a Turn. Failure: CommandException that says how to continue.
 using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Steps;
@@ -15,6 +15,9 @@ internal sealed class Runner(Operation operation)
 
     public bool CanUndo =>
         !_journal.Progress.IsDone && _steps.Take(Current + 1).All(step => step.Undo is not null);
+
+    public bool IsUndoCertain =>
+        CanUndo && !_steps.Take(Current + 1).Any(step => step.MayRefuseUndo);
 
     private int Current => _journal.Progress.IsDone
         ? _steps.Count
@@ -97,7 +100,7 @@ internal sealed class Runner(Operation operation)
             throw failure.With(
                 ExitCode.Unfinished,
                 "Run the same command again to continue"
-                    + (CanUndo ? ", or \"pgraft undo\" to take it back." : "."));
+                    + (IsUndoCertain ? ", or \"pgraft undo\" to take it back." : "."));
         }
     }
 }

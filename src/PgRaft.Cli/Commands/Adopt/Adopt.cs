@@ -33,7 +33,7 @@ internal static class Adopt
         SetupOptions options, LocalServer server, Output output, Endpoint? contact,
         Func<JoinToken> token)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.Adoption.Begin(server, output, options);
         var journal = Journal.Read(server) ?? new AdoptPlan(options, server, output)
             .Begin(contact, contact is null ? null : TokenLogin.Fetch(contact, token()));
         journal.RequireSame(Verb, options);

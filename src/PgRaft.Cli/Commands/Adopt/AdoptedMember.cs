@@ -27,7 +27,12 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
     public override IReadOnlyList<Step> Steps =>
     [
         new(Progress.Preparing, Prepare, DropRoles),
-        new("Restarting", Restart, Restore) { Check = AwaitTurn, UndoesOnFailure = true },
+        new("Restarting", Restart, Restore)
+        {
+            Check = AwaitTurn,
+            UndoesOnFailure = true,
+            MayRefuseUndo = true,
+        },
         new("Following", TakeFormerRole),
     ];
 

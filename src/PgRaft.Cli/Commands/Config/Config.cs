@@ -81,6 +81,7 @@ internal sealed class Config(ClusterAccess cluster, Output output)
 
     public ExitCode Restart(bool isPendingOnly, bool isConfirmed, TimeSpan wait)
     {
+        using var turn = OperationTable.Restart.Begin(cluster.Server, output);
         output.Confirm("This restarts servers, with one switchover. Continue?", isConfirmed);
         BeginRestart(isPendingOnly);
         var restart = AwaitRestart(endsIfHeld: true);

@@ -30,7 +30,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         var installation = Installation.Find(server, server.Major ?? throw new CommandException(
             ExitCode.Failed, $"\"{server.Data}\" has no database",
             "Check -D, or create one with initdb, pg_createcluster or postgresql-setup."));
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.Founding.Begin(server, output, options);
         var journal =
             Journal.Read(server) ?? new InitPlan(options, server, installation, output).Begin();
         journal.RequireSame(Verb, options);

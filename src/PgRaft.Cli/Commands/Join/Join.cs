@@ -16,6 +16,11 @@ internal sealed partial class Join(Journal journal, SetupOptions options, Output
 {
     public const string Verb = "join";
 
+    /// <summary>With --replace, a join takes the place of these when they cannot finish, because
+    /// this server is no longer a member.</summary>
+    public static readonly string[] Replaced =
+        [Reinit.Verb, Move.Verb, Promotion.Verb, Commands.Restore.Verb];
+
     public override IReadOnlyList<Step> Steps => Progress.IsRewind ? RewindSteps :
     [
         new(Progress.Preparing, Prepare, Restore),
@@ -36,14 +41,28 @@ internal sealed partial class Join(Journal journal, SetupOptions options, Output
         SetupOptions options, LocalServer server, Output output, Endpoint contact,
         Func<JoinToken> token)
     {
-        using var exclusive = new SetupLock(server);
-        var journal = Journal.Read(server);
-        if (journal is null || (journal.Progress.IsDone && !IsMember(journal, contact, output)))
+        using var turn = OperationTable.Joining.Begin(server, output, options);
+        void Reserve(Enrollment enrollment) => turn.Reserve(new(server, output)
         {
+            Contacts = [contact],
+            Login = ReplicationLogin.Parse(enrollment.Passfile),
+        });
+        var journal = Journal.Read(server);
+        bool isOver = journal?.Progress.IsDone != false || (options.Replace
+            && Unfinished.On(server).Any(u => Replaced.Contains(u.Kind.Verb) && !u.CanUndo));
+        if (journal is null || (isOver && !IsMember(journal, contact, output)))
+        {
+            var enrollment = TokenLogin.Fetch(contact, token());
+            Reserve(enrollment);
             journal = new JoinPlan(options, server, output)
-                .Begin(contact, TokenLogin.Fetch(contact, token()), journal?.Membership);
+                .Begin(contact, enrollment, journal?.Membership);
+        }
+        else if (journal.Progress is { Verb: Verb, IsDone: false })
+        {
+            Reserve(Enrollment.Read(server));
         }
 
+        output.EndRehearsal();
         journal.RequireSame(Verb, options, options.IsReplica);
         if (journal.Progress.IsDone && server.Postmaster is null)
         {
@@ -55,6 +74,11 @@ internal sealed partial class Join(Journal journal, SetupOptions options, Output
 
         journal.Progress.Contact = contact;
         var join = new Join(journal, options, output);
+        if (options is { Replace: true, MayRewind: false } && CanGiveUpRewind(journal.Progress))
+        {
+            join = new(join.GiveUpRewind(), options, output);
+        }
+
         new Runner(join).Complete();
         StopUnit.Of(server)?.Add(output);
         Files.Delete($"{server.Home}/{MemberFiles.Enrollment}");
@@ -79,7 +103,8 @@ internal sealed partial class Join(Journal journal, SetupOptions options, Output
         // A join that was cut short may have moved the old member's password away.
         var cluster = new ClusterAccess(journal.Server, output) { Contacts = [contact] };
         using var session = cluster.Login is null ? null : cluster.Ask()[0].Session;
-        return session is not null && Admission.HasJoined(session, journal);
+        return session is not null && Admission.HasJoined(
+            session, journal with { Progress = journal.Progress with { Stage = Progress.Done } });
     }
 
     private void Prepare()

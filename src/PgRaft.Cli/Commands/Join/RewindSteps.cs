@@ -24,6 +24,34 @@ internal sealed partial class Join
         AddingStep,
     ];
 
+    /// <summary>That is possible until the server may have its vote.</summary>
+    public static bool CanGiveUpRewind(Progress progress) =>
+        progress is { IsRewind: true, IsDone: false, Stage: not Adding };
+
+    // Returns the journal of a join that copies the database instead.
+    private Journal GiveUpRewind()
+    {
+        Output.Confirm(
+            $"This gives the rewind up, and sets the data in {Server.Data} aside. Continue?",
+            Options.IsConfirmed);
+        new Secrets(Server).Take(Enrollment.Read(Server), Membership.Member);
+        DataCopy.RequireRoom(Server, Primary);
+        EndReplica();
+        Close();
+        var old = DataCopy.FindOld(Server, Installation);
+        var next = Journal with
+        {
+            Progress = new()
+            {
+                Verb = Verb,
+                Contact = Progress.Contact,
+                Old = old is null ? null : old with { WasMember = true, IsUnused = false },
+            },
+        };
+        next.Save();
+        return next;
+    }
+
     private void BecomeReplica()
     {
         MemberControl.Stop();

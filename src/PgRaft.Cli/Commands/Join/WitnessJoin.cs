@@ -20,12 +20,13 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
     {
         var enrollment = TokenLogin.Fetch(contact, token);
         RequireOwnDirectory(enrollment);
-        using var exclusive = new SetupLock(witness);
+        using var turn = OperationTable.WitnessJoining.Begin(witness, output, options);
         var cluster = new ClusterAccess(witness, output)
         {
             Contacts = [contact],
             Login = ReplicationLogin.Parse(enrollment.Passfile),
         };
+        turn.Reserve(cluster);
         using var primary = Wait.Get(output, options.StallLimit, cluster.OpenPrimary);
         var member = Files.Exists(_settings.OwnFile)
             ? Resume()

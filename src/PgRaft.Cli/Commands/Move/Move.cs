@@ -1,6 +1,6 @@
 // pgraft move: a member gets another address, with a certificate for it. It keeps its data and its
-// vote. The journal gets the address last, so the same command continues after an interruption.
-// Threading: one thread. Failure: CommandException.
+// vote. An unfinished move can be given another address, so the old one is its way back.
+// Threading: one thread. Failure: CommandException; see Runner.
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
@@ -8,46 +8,41 @@ using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
-internal sealed class Move(SetupOptions options, LocalServer server, Output output)
+internal sealed class Move(Journal journal, SetupOptions options, Output output)
+    : Operation(journal, options, output)
 {
-    private readonly ClusterAccess _cluster = new(server, output);
+    public const string Verb = "move";
 
-    public ExitCode Run()
+    private const string Changing = "Changing";
+
+    public override IReadOnlyList<Step> Steps =>
+    [
+        new(Progress.Preparing, Stop, () => Control.Start()),
+        new(Changing, Change),
+        new("Starting", Start),
+    ];
+
+    private ClusterAccess Cluster => new(Server, Output);
+
+    public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
-        using var exclusive = new SetupLock(server);
-        var journal = Journal.Require(server, "troubleshooting.md");
-        journal.RequireSame(
-            "move", options with { Address = null, CertificateFile = null, KeyFile = null });
-        var membership = journal.Membership;
-        var (before, moved) = (membership.Member, Plan(membership.Member));
-        var installation = Installation.Find(server, membership.Major);
-        var launch = server.Postmaster is null ? membership.Launch : Launch.Of(server);
-        var control = new ServerControl(server, installation, launch);
-        control.RequireRights();
-        output.Confirm("This restarts the server. Continue?", options.IsConfirmed);
-        Sparing.Require(_cluster, before.NodeId, output);
-
-        control.Stop();
-        if (moved.CertificateFile is null)
-        {
-            new Secrets(server).Reissue(moved.Address);
-        }
-
-        Configure(new(server, installation, launch), before, moved);
-        control.Start();
-        output.Step("Server", $"node {moved.NodeId} at {moved.Server}");
-        TellCluster(moved);
-        membership.Member = moved;
-        journal.Save();
-        var result =
-            new Admission(_cluster, options.StallLimit, output).AwaitFollowing(moved.NodeId);
+        using var turn = OperationTable.Moving.Begin(server, output, options);
+        var move = new Move(Journal.Require(server, "troubleshooting.md"), options, output);
+        var begun = move.Progress.IsDone ? null : move.Progress.Moved;
+        var moved = Plan(
+            options with { Address = options.Address ?? begun?.Address }, server,
+            begun ?? move.Membership.Member);
+        move = moved == begun ? move : new(move.Begin(moved), options, output);
+        new Runner(move).Complete();
         output.Result(
-            result,
+            new Admission(move.Cluster, options.StallLimit, output).AwaitFollowing(moved.NodeId),
             $"Node {moved.NodeId} is at {moved.Server}. Change that in connection strings.");
         return ExitCode.Done;
     }
 
-    private LocalMember Plan(LocalMember before)
+    public override void Forget() => Journal.Enter(Progress.Done);
+
+    private static LocalMember Plan(SetupOptions options, LocalServer server, LocalMember before)
     {
         var moved = before with
         {
@@ -66,15 +61,64 @@ internal sealed class Move(SetupOptions options, LocalServer server, Output outp
         return moved;
     }
 
-    private void Configure(Configuration configuration, LocalMember before, LocalMember moved)
+    private Journal Begin(LocalMember moved)
     {
-        string listen = string.Join(',', configuration.Current("listen_addresses").Split(',')
+        Membership.Launch = Server.Postmaster is null ? Membership.Launch : Launch.Of(Server);
+        Control.RequireRights();
+        Output.Confirm("This restarts the server. Continue?", Options.IsConfirmed);
+        Sparing.Require(Cluster, moved.NodeId, Output);
+        bool hasChanged = Progress is { IsDone: false, Stage: not Progress.Preparing };
+        if (hasChanged)
+        {
+            // The files must name one address before they get the next.
+            Change();
+        }
+
+        var next = Journal with { Progress = new() { Verb = Verb, Moved = moved } };
+        next.Enter(hasChanged ? Changing : Progress.Preparing);
+        return next;
+    }
+
+    // A server that runs after an interruption may have become the primary.
+    private void Stop()
+    {
+        if (Server is { Postmaster: not null, IsStopping: false })
+        {
+            Sparing.Require(Cluster, Membership.Member.NodeId, Output);
+        }
+
+        Control.Stop();
+    }
+
+    private void Change()
+    {
+        Stop();
+        var moved = Progress.Moved!;
+        if (moved.CertificateFile is null)
+        {
+            new Secrets(Server).Reissue(moved.Address);
+        }
+
+        Configure(Membership.Member, moved);
+        Membership.Member = moved;
+    }
+
+    private void Start()
+    {
+        Control.Start();
+        Output.Step("Server", $"node {Membership.Member.NodeId} at {Membership.Member.Server}");
+        TellCluster(Membership.Member);
+    }
+
+    private void Configure(LocalMember before, LocalMember moved)
+    {
+        string listen = string.Join(',', Configuration.Current("listen_addresses").Split(',')
             .Select(address => address.Trim()).Where(address => address != before.Address));
         var (old, wanted) = (
-            before.Settings(server, "", hasTls: false), moved.Settings(server, "", hasTls: false));
+            before.Settings(Server, "", hasTls: false), moved.Settings(Server, "", hasTls: false));
         wanted["listen_addresses"] = moved.AddTo(listen);
         foreach (string file in
-            (string[])[configuration.OwnFile, $"{server.Home}/{Configuration.FileName}"])
+            (string[])[Configuration.OwnFile, $"{Server.Home}/{Configuration.FileName}"])
         {
             var present = ConfigText.Parse(Files.Read(file), file);
             foreach (var (name, value) in wanted.Where(s => s.Value != old.GetValueOrDefault(s.Key)
@@ -87,9 +131,9 @@ internal sealed class Move(SetupOptions options, LocalServer server, Output outp
     }
 
     // A read replica needs no call: it has no vote, and sends its address with each report.
-    private void TellCluster(LocalMember moved) => Wait.For(output, options.StallLimit, () =>
+    private void TellCluster(LocalMember moved) => Wait.For(Output, Options.StallLimit, () =>
     {
-        using var primary = _cluster.OpenPrimary();
+        using var primary = Cluster.OpenPrimary();
         try
         {
             if (!moved.IsReplica && Admission.NodeAt(primary, moved) != moved.NodeId)

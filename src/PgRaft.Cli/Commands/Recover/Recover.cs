@@ -37,13 +37,12 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
 
     public ExitCode Run(SetupOptions options)
     {
-        using var exclusive = new SetupLock(cluster.Server);
+        using var turn = OperationTable.Recovery.Begin(cluster.Server, output, options);
         var journal = Journal.Require(cluster.Server, "backup-and-recovery.md");
         var membership = journal.Membership;
         JsonObject own = [];
         if (journal.Progress is not { Verb: Promotion.Verb, IsDone: false })
         {
-            journal.RequireSame(Promotion.Verb, options);
             using var local = Session.OpenLocal(cluster.Server, Session.Patient);
             AwaitVerdict(local, membership.Member);
             own = PositionOf(local);
@@ -66,7 +65,8 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
             }
         }
 
-        if (!journal.Progress.IsDone)
+        output.EndRehearsal();
+        if (journal.Progress is { Verb: Promotion.Verb, IsDone: false })
         {
             new Runner(new Promotion(journal, options, output)).Complete();
         }

@@ -32,9 +32,8 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
 
     public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.NewCopy.Begin(server, output, options);
         var journal = Journal.Require(server);
-        journal.RequireSame(Verb, options);
         var progress = journal.Progress;
         if (progress.IsDone || (progress.Stage == Starting && server.Major is null)
             || (progress.Stage == Progress.Preparing && !Directory.Exists(progress.Old?.Aside)))

@@ -23,11 +23,10 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
 
     public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.Leaving.Begin(server, output, options);
         var journal = Journal.Read(server) ?? throw new CommandException(
             ExitCode.Refused, $"the program has not set up the server in \"{server.Data}\"",
             "For one that was set up by hand, see \"Remove pgraft\" in by-hand.md.");
-        journal.RequireSame(Verb, options);
         if (journal.Progress.Verb != Verb)
         {
             journal = Begin(journal, options, output);

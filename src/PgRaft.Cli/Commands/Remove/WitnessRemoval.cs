@@ -20,7 +20,7 @@ internal static class WitnessRemoval
         var settings = new WitnessSettings(witness).ReadOwn();
         string id = settings.GetValueOrDefault("pgraft.node_id", "1");
         string advice = $"Run \"pgraft remove {id}\" on a server's host";
-        using var exclusive = new SetupLock(witness);
+        using var turn = OperationTable.ServiceLeaving.Begin(witness, output, options);
         bool isRunning = OwnService.Witness.IsRunning(witness);
         bool? isMember = null;
         Wait.WhileRefused(output, () => isMember is null, () =>

@@ -77,7 +77,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         SetupOptions options, LocalServer server, Output output, RepositoryPlace? place,
         RecoveryWish wish)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.Restoring.Begin(server, output, options);
         var journal = Journal.Read(server);
 
         // An interrupted restore is undone while that is possible, because the user may now be
@@ -85,6 +85,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         if (journal?.Progress is { Verb: Verb, IsDone: false }
             && new Runner(new Restore(journal, options, output)) is { CanUndo: true } begun)
         {
+            wish = wish.AsConfirmed(journal.Progress.Restore!.Recovery);
             begun.Undo();
             journal = Journal.Read(server);
         }

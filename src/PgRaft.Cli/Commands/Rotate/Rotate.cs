@@ -31,7 +31,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
     public ExitCode RunOnServer()
     {
         var journal = Journal.Require(host, "security.md");
-        journal.RequireSame(Verb, options);
+        using var turn = OperationTable.Rotation.Begin(host, output, options);
         int ownId = journal.Membership.Member.NodeId;
         if (_host.Pending is not { } secrets)
         {
@@ -71,6 +71,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
     {
         var settings = new WitnessSettings(host).ReadOwn();
         int ownId = int.Parse(settings["pgraft.node_id"], null);
+        using var turn = OperationTable.WitnessRotation.Begin(host, output);
         var secrets = Fetch(contact, token);
         var servers = new RotatingServers(
             () => new(host, output) { Contacts = [contact], Login = new(secrets.Password) },

@@ -69,6 +69,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 status["poolers"] = session.HasPoolers
                     ? session.Rows("SELECT * FROM pgraft.poolers ORDER BY address, name")
                     : [];
+                status["operations"] = RunningOperations.Read(session);
                 status["backups"] = BackupReport.Read(session);
             }
         }
@@ -90,7 +91,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         try
         {
             var journal = Journal.Read(cluster.Server);
-            status["unfinished"] = FindUnfinished(journal?.Progress, isRemoved);
+            status["unfinished"] = FindUnfinished(isRemoved);
             status["is_outside"] = isInformed && IsOutside(status["members"]!.AsArray(), journal);
         }
         catch (Exception e) when (e is CommandException or IOException)
@@ -100,18 +101,14 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         }
     }
 
-    private string? FindUnfinished(Progress? own, bool isRemoved)
-    {
-        var begun = UpgradeOperation.FindUnfinished(cluster.Server, own)
-            ?? (own is { IsDone: false } ? ($"pgraft {own.Verb}", true) : null);
-        return begun is var (command, canUndo)
-            ? $"\"{command}\" has not finished on this host. Unless it is still running, run it "
-                + (canUndo ? "again, or take it back with \"pgraft undo\"." : "again.")
+    private string? FindUnfinished(bool isRemoved) =>
+        Unfinished.On(cluster.Server).FirstOrDefault() is { } begun
+            ? $"\"{begun.Command}\" has not finished on this host. Unless it is still running, run "
+                + $"it {begun.Ways}"
             : isRemoved && HostTrial.FindBeginning(cluster.Server) is { } time
             ? $"A major upgrade has begun at {TextTable.Time(time)}. When the primary has finished "
                 + $"it, run the command that it prints: \"{UpgradeProgress.FollowCommand}\"."
             : null;
-    }
 
     // After a recovery the others may answer for a cluster that this server is no longer part of,
     // and another host may have its node id there.
@@ -180,6 +177,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             lines.AddRange(["", BackupReport.TextOf(backups)]);
         }
 
+        lines.AddRange(RunningOperations.LinesOf(status["operations"]));
         if (status["problems"] is JsonArray { Count: > 0 } problems)
         {
             lines.AddRange(["", .. problems.Select(problem => $"No answer from {problem}")]);

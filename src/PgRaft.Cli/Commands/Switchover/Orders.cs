@@ -57,6 +57,7 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
 
     public ExitCode Failover(bool acceptsLoss, bool isConfirmed)
     {
+        TellOfLeader();
         output.Confirm("Acknowledged commits may be lost. Continue?", isConfirmed || !acceptsLoss);
         using var first = cluster.OpenForOrder();
         using var standby = first.IsTrue("pg_is_in_recovery()") ? null : TryOpenStandby(first);
@@ -82,6 +83,9 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
 
         using var session = cluster.OpenForOrder();
         int id = NodeIdOf(session, node);
+        using var turn = (OperationTable.NodeRemoval with { Name = $"remove {id}" })
+            .Begin(cluster.Server, output);
+        TellOfLeader();
         output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
         Sparing.Remove(session, id, output);
         return Done(
@@ -92,6 +96,8 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
 
     private ExitCode RemovePooler(string name, bool isConfirmed)
     {
+        using var turn = (OperationTable.PoolerRemoval with { Name = $"remove {name}" })
+            .Begin(cluster.Server, output);
         output.Confirm($"Remove {name} from the cluster?", isConfirmed);
         using var primary = cluster.OpenPrimary();
         primary.AllowWrites();
@@ -100,6 +106,25 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
             "removed", name,
             $"{name} is removed, and stops following the primary. Run \"pgraft remove --here\" on "
                 + "its host, which stops it.");
+    }
+
+    // The leader judges an order only when it gets it, so a rehearsal shows what it would go by.
+    private void TellOfLeader()
+    {
+        if (output.IsRehearsal)
+        {
+            using var session = cluster.Open();
+            foreach (var row in session.Rows("""
+                SELECT node_id,
+                    concat_ws(', ', role, lag_bytes::text || ' bytes behind'::text, note) AS line
+                FROM pgraft.cluster ORDER BY node_id
+                """))
+            {
+                output.Step("State", $"node {row!["node_id"]}: {row["line"]}");
+            }
+
+            output.Step("Unknown", "whether the leader accepts the order; it decides only then");
+        }
     }
 
     // A failover ends all sessions of the primary, and so the answer to an order given there.

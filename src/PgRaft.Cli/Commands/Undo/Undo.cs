@@ -11,8 +11,8 @@ internal static class Undo
 {
     public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
-        using var exclusive = new SetupLock(server);
-        var journal = UpgradeOperation.ReadUnfinished(server) ?? Journal.Read(server);
+        using var turn = OperationTable.Undoing.Begin(server, output, options);
+        var journal = Unfinished.On(server).FirstOrDefault()?.Journal ?? Journal.Read(server);
         if (journal is not null)
         {
             var runner = new Runner(OperationTable.Of(journal, options, output));
@@ -21,6 +21,12 @@ internal static class Undo
                 throw journal.IsTooLate();
             }
 
+            if (journal.Progress.Contact is { } contact)
+            {
+                turn.Reserve(new(server, output) { Contacts = [contact] });
+            }
+
+            output.Proceed();
             runner.Undo();
         }
 

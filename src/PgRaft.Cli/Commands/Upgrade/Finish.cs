@@ -15,7 +15,7 @@ internal sealed class Finish(Journal journal, SetupOptions options, Output outpu
 
     public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.UpgradeOfHost.Begin(server, output, options);
         var journal = Read(server);
         RequireSame(journal, UpgradeTask.Finish);
         if (journal?.Progress.Upgrade is not { } plan)

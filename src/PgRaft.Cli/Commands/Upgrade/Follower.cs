@@ -24,7 +24,7 @@ internal sealed class Follower(Journal journal, SetupOptions options, Output out
     {
         var cluster = FetchUnlessJoining(server, contact, token);
         Journal? journal;
-        using (new SetupLock(server))
+        using (OperationTable.UpgradeOfHost.Begin(server, output))
         {
             journal = cluster is null ? Read(server) : Choose(options, server, output, cluster);
             if (journal is not null)

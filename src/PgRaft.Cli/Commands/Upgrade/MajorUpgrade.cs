@@ -29,6 +29,7 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
     private TimeSpan _wait = PlannedChange.UsualLimit;
     private JsonObject _result = [];
     private FileStream? _noBackup;
+    private Turn? _turn;
 
     public override IReadOnlyList<Step> Steps =>
     [
@@ -53,7 +54,7 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
     public static ExitCode Check(
         SetupOptions options, LocalServer server, Output output, UpgradeWish wish)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.Upgrade.Begin(server, output, options);
         output.Result(
             new UpgradePlan(options, server, output, wish).Make().Summary,
             $"The cluster can be upgraded to PostgreSQL {wish.Major}. Nothing was changed.");
@@ -63,7 +64,7 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
     public static ExitCode Run(
         SetupOptions options, LocalServer server, Output output, UpgradeWish wish)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.Upgrade.Begin(server, output, options);
         var journal = Read(server);
         RequireSame(journal, UpgradeTask.Upgrade);
         if (journal?.Progress.IsDone == false && new MajorUpgrade(journal, options, output) is
@@ -91,6 +92,7 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
             _wait = wish.Wait,
             _result = summary,
             _noBackup = noBackup,
+            _turn = turn,
         };
         if (journal!.Progress.Stage is Analyzing or Progress.Done)
         {
@@ -233,6 +235,7 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
     // causes only a warning, because the upgrade is complete.
     private void Analyze()
     {
+        _turn?.Finish(Plan.New.Server);
         Output.Step("Analyze", "the planner gets its statistics; other hosts can join meanwhile");
         try
         {

@@ -86,14 +86,12 @@ internal abstract class UpgradeOperation(Journal journal, SetupOptions options, 
     /// own journal is done before a host joins, and before the last files are deleted.</summary>
     /// <param name="server">The server on this host.</param>
     /// <param name="member">The progress in that server's own journal, if it has one.</param>
-    public static (string Command, bool CanUndo)? FindUnfinished(
-        LocalServer server, Progress? member) =>
+    public static Unfinished? FindUnfinished(LocalServer server, Progress? member) =>
         Read(server)?.Progress is { Upgrade: { } plan } own
         && (!own.IsDone || plan.Task is not (UpgradeTask.Upgrade or UpgradeTask.Follow)
             || (plan.Task == UpgradeTask.Follow
                 && member is null or { Verb: Join.Verb, IsDone: false }))
-            ? (plan.Command(), plan.Task == UpgradeTask.Upgrade
-                && own.Stage is Progress.Preparing or MajorUpgrade.Upgrading)
+            ? new(OperationTable.Upgrade, plan.Command(), ReadUnfinished(server))
             : null;
 
     /// <summary>Saves a new journal, in place of the one that is done.</summary>

@@ -85,13 +85,6 @@ internal sealed class UpgradePlan(
         RequireNoEarlier(server);
         var membership = UpgradeOperation.MemberOf(server);
         using var local = BackupRun.OpenPrimary(server);
-        if (RotationPlan.FindingsOf(membership.Member.NodeId, local).Any())
-        {
-            throw new CommandException(
-                ExitCode.Refused, "a rotation of the secrets has not finished",
-                "Run \"pgraft rotate\" first.");
-        }
-
         var situation = local.Row(Situation);
         var slots = local.Rows(Slots, membership.Major >= FirstThatKeepsSlots);
         var others = ReadOthers(local);

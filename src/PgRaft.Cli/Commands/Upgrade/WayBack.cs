@@ -40,7 +40,7 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
 
     public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
-        using var exclusive = new SetupLock(server);
+        using var turn = OperationTable.UpgradeBack.Begin(server, output, options);
         var journal = Read(server);
         RequireRetired(journal, UpgradeTask.Back, options, output);
         if (journal?.Progress.Upgrade!.Task != UpgradeTask.Back)
@@ -56,6 +56,7 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
         }
 
         new Runner(back).Complete();
+        turn.Finish(back.Plan.Old.Server);
         back.Forget();
         return ExitCode.Done;
     }

@@ -1,6 +1,7 @@
 // What the user wants restored, and which backup that needs.
 // Threading: immutable. Failure: CommandException.
 using System.CommandLine;
+using System.Globalization;
 using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Data;
@@ -11,6 +12,9 @@ internal sealed record RecoveryWish(
 {
     public static readonly RecoveryWish Latest = new(null, null, null, false);
 
+    /// <summary>See <see cref="Recovery.Typed"/>.</summary>
+    public string? Typed { get; init; }
+
     public static RecoveryWish Of(ParseResult given)
     {
         var now = DateTimeOffset.UtcNow;
@@ -19,7 +23,10 @@ internal sealed record RecoveryWish(
                 ? PointInTime.Parse(text, now, TimeZoneInfo.Local)
                 : null,
             given.GetValue(BackupOptions.ToPoint), given.GetValue(BackupOptions.Label),
-            given.GetValue(BackupOptions.AcceptGap));
+            given.GetValue(BackupOptions.AcceptGap))
+        {
+            Typed = given.GetValue(BackupOptions.ToTime),
+        };
         string? problem = wish is { Time: not null, Point: not null }
                 ? "a restore goes to a time or to a restore point"
             : wish.Time > now ? $"{PointInTime.TextOf(wish.Time.Value)} has not come yet"
@@ -29,8 +36,17 @@ internal sealed record RecoveryWish(
             ExitCode.Usage, problem, "Without --to and --to-point, all WAL is restored.");
     }
 
+    /// <summary>In a command that is run again, "10 minutes ago" means the time that was confirmed.
+    /// A later one might be after the accident.</summary>
+    public RecoveryWish AsConfirmed(Recovery begun) => Typed is not null && Typed == begun.Typed
+        ? this with { Time = DateTimeOffset.Parse(begun.Time!, CultureInfo.InvariantCulture) }
+        : this;
+
     public Recovery In(Catalog catalog) => new(
         catalog.Choose(Label, Time).Label, catalog.Timeline,
         Time is { } time ? PointInTime.TextOf(time) : null, Point,
-        AcceptsGap ? null : catalog.LastSegment, catalog.ForkAfterLastSegment);
+        AcceptsGap ? null : catalog.LastSegment, catalog.ForkAfterLastSegment)
+    {
+        Typed = Typed,
+    };
 }

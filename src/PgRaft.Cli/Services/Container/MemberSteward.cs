@@ -6,7 +6,6 @@ using PgRaft.Cli.Client;
 using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
-using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Services;
 
@@ -238,19 +237,18 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
                         .. journal.Membership.Member.IsReplica ? (string[])["--replica"] : [],
                     ]);
                 break;
-            case Restore.Verb when !new Runner(OperationTable.Of(journal, null!, Supervisor.Output))
-                .CanUndo:
+            case Restore.Verb when !Unfinished.On(Server).First().CanUndo:
                 Invite(Supervisor.RunVerb(null, Restore.Verb));
                 break;
             case Restore.Verb:
                 Supervisor.RunVerb(null, "undo");
                 break;
-            case var verb when verb is Reinit.Verb or Promotion.Verb:
+            case var verb when verb is Reinit.Verb or Promotion.Verb or Move.Verb:
                 Supervisor.RunVerb(null, verb);
                 break;
             default:
                 throw new CommandException(
-                    ExitCode.Unfinished, $"\"pgraft {progress.Verb}\" has not finished",
+                    ExitCode.Unfinished, $"\"{progress.Command}\" has not finished",
                     "Run it again in this container.");
         }
     }

@@ -288,6 +288,7 @@ internal sealed class Upkeep(
         string digest = Wishes.DigestOf($"{place} {wish}");
         if (digest != before.Backups)
         {
+            using var turn = OperationTable.BackupSetup.Begin(server, _output);
             new BackupSetup(server, _output).Run(
                 place, wish.Every is null ? null : Duration.Parse(wish.Every),
                 wish.Keep is null ? null : Duration.Parse(wish.Keep), isConfirmed: true);

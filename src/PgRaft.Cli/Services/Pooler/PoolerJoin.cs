@@ -28,7 +28,7 @@ internal sealed class PoolerJoin(
     public ExitCode Run(Endpoint contact, JoinToken token)
     {
         string systemId = Identify(contact, token);
-        using var exclusive = new SetupLock(pooler);
+        using var turn = OperationTable.PoolerJoining.Begin(pooler, output, options);
         bool isRunning = Files.Exists($"{_home}/{PoolerSettings.FileName}")
             && OwnService.Pooler.IsRunning(pooler);
         var settings = Plan(contact, systemId, isRunning);

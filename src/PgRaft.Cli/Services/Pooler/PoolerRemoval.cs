@@ -4,6 +4,7 @@
 // answers, the role stays, and a warning says how to remove it.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
+using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
@@ -23,7 +24,7 @@ internal static class PoolerRemoval
     public static ExitCode Run(SetupOptions options, LocalServer pooler, Output output)
     {
         var settings = PoolerSettings.Read(pooler.Home);
-        using var exclusive = new SetupLock(pooler);
+        using var turn = OperationTable.ServiceLeaving.Begin(pooler, output, options);
         output.Confirm(
             $"Disconnect the clients of {settings.Endpoint}, and delete this pooler?",
             options.IsConfirmed);
