@@ -54,7 +54,7 @@ startup_shmem(void)
 	if (IsPostmasterEnvironment && !IsBinaryUpgrade)
 	{
 		pgraft_ignore_used_target();
-		pgraft_prepare_restore();
+		pgraft_prepare_restore(pgraft_has_rejoined_with_wal());
 		pgraft_prepare_archiver();
 	}
 	pgraft_questions_init();

@@ -307,6 +307,8 @@ typedef struct PgraftOrder
 	int32_t		members[PGRAFT_MAX_STANDBYS];	/* node ids; in SET_ROLE those of
 												 * read replicas are negative */
 	char		conninfo[PGRAFT_CONNINFO_BYTES];	/* of the primary to follow */
+	int32_t		uses_archive;	/* SET_ROLE, 0 or 1: restore_command may run */
+	int32_t		reserved;
 } PgraftOrder;
 
 typedef enum PgraftServerRole

@@ -59,6 +59,7 @@ extern bool pgraft_lacks_marked_wal(XLogRecPtr *marked);
 /* ---- restored.c ---- */
 
 extern void pgraft_check_restored_data(void);
+extern bool pgraft_has_rejoined_with_wal(void);
 
 /* ---- rejoin.c: a diverged server becomes a standby, in stages ---- */
 

@@ -16,6 +16,27 @@
 #define REWIND_LABEL "\nBACKUP METHOD: pg_rewind\n"
 #define CLONE_LABEL "\nLABEL: pgraft rejoin\n"
 
+static bool
+is_own_label(const char *label)
+{
+	return strstr(label, REWIND_LABEL) != NULL || strstr(label, CLONE_LABEL) != NULL;
+}
+
+/*
+ * Whether the data comes from a rewind or a copy of the primary, and pg_wal has the segment at
+ * which its recovery begins.  PostgreSQL renames the label when that recovery has begun.
+ */
+bool
+pgraft_has_rejoined_with_wal(void)
+{
+	const char *label = pgraft_read_text("backup_label") ?: pgraft_read_text("backup_label.old");
+	char		segment[25];
+
+	return label != NULL && is_own_label(label) &&
+		sscanf(label, "START WAL LOCATION: %*X/%*X (file %24[0-9A-F]", segment) == 1 &&
+		pgraft_exists(psprintf("pg_wal/%s", segment));
+}
+
 /*
  * Whether the data is a user's backup.  A rewind, and a copy that pgraft has just made, have
  * a backup_label too, but lose no acknowledged commit.
@@ -25,7 +46,7 @@ is_backup(void)
 {
 	const char *label = pgraft_read_text("backup_label");
 
-	return label != NULL && strstr(label, REWIND_LABEL) == NULL && strstr(label, CLONE_LABEL) == NULL;
+	return label != NULL && !is_own_label(label);
 }
 
 static bool

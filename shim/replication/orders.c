@@ -116,9 +116,9 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		pgraft_share_leftovers();
 	if (RecoveryInProgress())
 		(void) pgraft_set_marker(PGRAFT_MARKER_UNREGISTERED);
-	if (order->upstream != 0)
+	if (order->uses_archive)
 		(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
-	else if ((HotStandbyActive() && RecoveryInProgress()) || pgraft_awaits_promotion())
+	else if (RecoveryInProgress() && (order->upstream != 0 || HotStandbyActive() || pgraft_awaits_promotion()))
 		(void) pgraft_set_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	if (!is_in_force && GetRecoveryState() != RECOVERY_STATE_DONE)
 		role_writes++;

@@ -30,7 +30,7 @@ PGRAFT_MARKER(SETTINGS_FAILED, DATA_DIR, "settings.failed", "postmaster", "worke
 PGRAFT_MARKER(LOGIN_RULES, DATA_DIR, "login_rules", "core", "worker", "from the first trial of login rules on")
 
 /* The WAL archive. */
-PGRAFT_MARKER(ARCHIVE_CLOSED, DATA_DIR, "archive_closed", "postmaster, worker", "scripts", "while a standby cannot know whether its timeline has ended")
+PGRAFT_MARKER(ARCHIVE_CLOSED, DATA_DIR, "archive_closed", "postmaster, worker", "scripts", "on a standby, unless it needs WAL that no member can give it")
 PGRAFT_MARKER(PROMOTED, DATA_DIR, "promoted", "worker", "worker, scripts", "from the order to promote until earlier WAL is offered to the archiver")
 PGRAFT_MARKER(UNREGISTERED, DATA_DIR, "unregistered", "worker", "postmaster, worker, scripts", "on a standby, and after its promotion until its first permit")
 PGRAFT_MARKER(INHERITED, DATA_DIR, "inherited", "postmaster, worker", "postmaster, worker, scripts", "from the first change of role on")

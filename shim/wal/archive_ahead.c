@@ -39,7 +39,7 @@ fetch(const char *name)
 	 */
 	char	   *arguments[] = {
 		"timeout", "-k", "1", LIMIT_S, "/bin/sh", "-c", "exec /bin/sh -c \"$0\" sh </dev/null >/dev/null 2>&1",
-		pgraft_fetch_command(recoveryRestoreCommand, name), NULL
+		pgraft_fetch_command(recoveryRestoreCommand, name, PGRAFT_FETCHED), NULL
 	};
 	pid_t		child;
 	int			status;

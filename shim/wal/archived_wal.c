@@ -9,20 +9,21 @@
  *
  * - history files that differ from the timelines which the member has recorded,
  * - the segments of an ended timeline, from the one in which it ends,
- * - and all segments while the archive is "closed", which means that the standby cannot know
- *   whether its timeline has ended.  That lasts from its start, or from the end of an epoch,
- *   until a primary admits it or its member names one.
+ * - and all files while the archive is "closed".  It is closed unless the member has found that no
+ *   server has the WAL (ArchiveUse.cs), because the startup process does nothing else while it waits
+ *   for restore_command.  The script ends a running command when the archive is closed.  It is
+ *   always closed while the standby cannot know whether its timeline has ended.
  *
  * It also refuses a history that lacks WAL which the data contains, even if that is the
  * cluster's history, and even if data_dir is empty.  Such a history forks too early, or has
  * another timeline with the data's number.  PostgreSQL would not start, or would replay it
  * over pages that have diverged.  So that server stays as it is until it is rewound.
  *
- * The archive is not closed for data that is not consistent yet, which needs it.  A server
- * that is promoted sees all history files, so that it takes a number that is not in use.
+ * The archive is not closed for a backup that is not consistent yet, which needs it.  A server
+ * that is promoted while it is open sees all history files, and takes a number that is not in use.
  *
- * Threading: the postmaster, the worker's main thread and the WAL receiver write files in
- * data_dir; the script reads them for the startup process.
+ * Threading: the postmaster and the worker's main thread write files in data_dir; the script
+ * reads them for the startup process.
  *
  * On failure: if the marker "timelines" cannot be read, nothing is restored.  If the archive
  * cannot be closed it stays open, and a standby that replays past a fork is rewound.
@@ -90,10 +91,10 @@ end_of_data(const ControlFileData *control, TimeLineID timeline)
 
 /*
  * Tells restore.sh about the data, and closes or opens the archive.  It runs before each
- * recovery.
+ * recovery.  has_own_wal says that data which is not consistent yet has come with its WAL.
  */
 void
-pgraft_prepare_restore(void)
+pgraft_prepare_restore(bool has_own_wal)
 {
 	bool		is_crc_right;
 	ControlFileData *control = get_controlfile(DataDir, &is_crc_right);
@@ -108,7 +109,7 @@ pgraft_prepare_restore(void)
 	if (is_standby)
 		(void) pgraft_remove_marker(PGRAFT_MARKER_PROMOTED);
 	if (is_standby && pgraft_manage_replication && pgraft_has_marker(PGRAFT_MARKER_TIMELINES) &&
-		!pgraft_exists("backup_label") && XLogRecPtrIsInvalid(control->backupStartPoint))
+		(has_own_wal || (!pgraft_exists("backup_label") && XLogRecPtrIsInvalid(control->backupStartPoint))))
 		(void) pgraft_set_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	else
 		(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);

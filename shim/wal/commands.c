@@ -27,12 +27,12 @@ static int	archive_mode_setting;
 static bool is_managed;
 
 /*
- * Returns a restore_command that fetches a file to PGRAFT_FETCHED.  Without a name the result
+ * Returns a restore_command that fetches a file to that path.  Without a name the result
  * is for the archiver, which replaces %f and %%, and from PostgreSQL 16 on fails for any
  * other percent sign.
  */
 char *
-pgraft_fetch_command(const char *restore, const char *name)
+pgraft_fetch_command(const char *restore, const char *name, const char *path)
 {
 	StringInfo	text = makeStringInfo();
 
@@ -43,7 +43,7 @@ pgraft_fetch_command(const char *restore, const char *name)
 		else if (c[1] == 'p' || c[1] == 'r' || c[1] == 'f')
 		{
 			c++;
-			appendStringInfoString(text, *c == 'p' ? PGRAFT_FETCHED : *c == 'r' ? NO_RESTART_POINT : name ?: "%f");
+			appendStringInfoString(text, *c == 'p' ? path : *c == 'r' ? NO_RESTART_POINT : name ?: "%f");
 		}
 		else
 		{
@@ -97,7 +97,7 @@ replace(char **variable, const char *plain, bool is_wrapped, const char *wrapped
 		ereport(WARNING,
 				(errmsg("pgraft: \"%s\" runs without pgraft's checks, because it is too long",
 						variable == &XLogArchiveCommand ? "archive_command" : "restore_command"),
-				 errdetail("After a failover, archiving can stop, or a standby can replay WAL that is not the cluster's."),
+				 errdetail("A failover can wait for the archive. After it, archiving can stop, or a standby can replay WAL that is not the cluster's."),
 				 errhint("Put \"archive_command\" and \"restore_command\" into scripts.")));
 	free(*variable);
 	*variable = copy;
@@ -110,7 +110,7 @@ derive_commands(const char *restore, const char *archive)
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "pgraft commands", ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(scratch);
 	char	   *wrapped = psprintf("set -- %%f %%p %s %s " PGRAFT_FETCHED "; eval \"$PGRAFT_ARCHIVE\"",
-								   quoted(archive), quoted(pgraft_fetch_command(restore, NULL)));
+								   quoted(archive), quoted(pgraft_fetch_command(restore, NULL, PGRAFT_FETCHED)));
 
 	if (restore[0] == '\0' || !fits(wrapped))
 		wrapped = psprintf("set -- %%f %%p %s; eval \"$PGRAFT_ARCHIVE\"", quoted(archive));

@@ -3,14 +3,14 @@
  *	  Keeps servers that are promoted from one timeline from archiving under the same names.
  *
  * An archive refuses a different file under a name that it has.  PostgreSQL then retries
- * forever, and archives nothing else.  It tries to avoid that by asking the archive which
- * timeline numbers are taken, but cannot tell a missing file from an archive that is
- * unreachable.  So a promoted server
+ * forever, and archives nothing else.  It would avoid that by asking the archive which
+ * timeline numbers are taken, but a promotion must not wait for an archive.  So a promoted server
  *
  * - archives nothing before its first permit (archive.sh).  If it was promoted by hand, or
  *   its appointment has not lasted, it never archives that timeline, not even later as a
  *   standby;
- * - skips the numbers of registered timelines that it never got (TimelineFiles.cs);
+ * - skips the numbers of registered timelines that it never got (TimelineFiles.cs), and those
+ *   that it has found in the archive beforehand (foreign_timelines.c);
  * - and archives no ".partial" file, whose name has only the old timeline's number.  The new
  *   timeline's first segment has the same WAL.  The file gets its old name back, because
  *   standbys that are still on an earlier timeline ask for that.

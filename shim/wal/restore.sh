@@ -4,6 +4,7 @@
 #   $1  the file's name (%f)
 #   $2  where it is to be put (%p)
 #   $3  restore_command, with its placeholders replaced
+#   $4  only from foreign_timelines.c, which fetches a history file unchecked: where to keep it
 #
 # It runs in the data directory, as PostgreSQL's restore_command (commands.c). From the environment:
 #
@@ -15,7 +16,7 @@
 # On failure: the command's status, or 1 for a file that is refused. Positions are compared as
 # numbers. The build embeds this file without its comment lines.
 
-wal_name=$1 wal_path=$2 restore_command=$3
+wal_name=$1 wal_path=$2 restore_command=$3 kept=${4-}
 member=$PGRAFT_MEMBER_DIR
 
 refuse()
@@ -24,11 +25,69 @@ refuse()
     exit 1
 }
 
+is_closed()
+{
+    [ -e "$member/timelines" ] && [ -e "$member/archive_closed" ]
+}
+
+# Kills the processes below $1, except the watcher: with "all" as $2 each of them, and otherwise
+# those without children. It fails if $1 has no children.
+kill_below()
+(
+    children=''
+    for list in /proc/"$1"/task/*/children; do
+        read -r some <"$list"
+        children="$children${some:+ $some}"
+    done
+    for child in $children; do
+        if [ "$child" != "$watcher" ] && { ! kill_below "$child" "$2" || [ "$2" = all ]; }; then
+            kill -KILL "$child"
+        fi
+    done
+    [ -n "$children" ]
+)
+
+# Ends the command once the condition $1 holds, which is tested every $2 seconds; its status is then 1.
+# Parents first get the chance to collect their children, because in a container the postmaster
+# inherits orphans, and takes the death of one for a crash. A /proc of another namespace is not used.
+watch()
+{
+    read -r watcher _ _ parent _ </proc/self/stat && [ "$parent" = $$ ] || exit 0
+    until "$1"; do
+        sleep "$2" && kill -0 $$ || exit 0
+    done
+    trap 'exit 1' TERM
+    for which in leaves leaves leaves leaves leaves leaves all; do
+        kill_below $$ "$which"
+        sleep 0.01
+    done
+    exit 1
+}
+
+# Runs the command under watch. The subshell can be killed even if the command cannot. Whatever an
+# ended command has left does not count, and PostgreSQL must not see its signal, which is fatal.
+run_until()
+{
+    watch "$@" >/dev/null 2>&1 &
+    (/bin/sh -c "$restore_command" sh; exit)
+    status=$?
+    { kill $!; wait $!; } 2>/dev/null
+    [ $? != 1 ] || refuse "this server no longer waits for the archive"
+    return "$status"
+}
+
+# The search for foreign timelines ends with the worker, and after 30 s.
+is_search_over()
+{
+    tests=$((tests + 1))
+    [ "$tests" -gt 120 ] || ! kill -0 "$PPID"
+}
+
 # PostgreSQL ends a standby whose command is not found, so a mistyped command would end all standbys.
 # On a standby that status therefore becomes an ordinary failure.
 restore()
 {
-    /bin/sh -c "$restore_command" sh && return
+    run_until is_closed 0.05 && return
     status=$?
     case $status in
         126 | 127) [ ! -e standby.signal ] || status=1 ;;
@@ -107,6 +166,16 @@ restore_segment()
     restore
 }
 
+if [ -n "$kept" ]; then
+    exec </dev/null >/dev/null 2>&1
+    tests=0
+    rm -f "$wal_path"
+    run_until is_search_over 0.25 && forks=$(read_timelines "$wal_path") && [ -n "$forks" ] &&
+        sync "$wal_path" && mv "$wal_path" "$kept" && exit
+    rm -f "$wal_path"
+    exit 1
+fi
+
 # A recovery that a user has ordered gets all that the archive has.
 [ ! -e pgraft.recovered ] || exec /bin/sh -c "$restore_command" sh
 
@@ -118,7 +187,7 @@ known='' has_timelines=false
 if [ -e "$member/timelines" ]; then
     # archive_closed is tested before timelines is read, because the member records a new timeline
     # before it opens the archive.
-    [ "$wal_name" != "${wal_name%.history}" ] || [ ! -e "$member/archive_closed" ] || exit 1
+    ! is_closed || exit 1
     known=$(read_timelines "$member/timelines") || refuse "$member/timelines cannot be read"
     has_timelines=true
 fi

@@ -111,7 +111,6 @@ require_registered_timeline(WalReceiverConn *connection)
 				 errhint("Check \"pgraft.replication_address\" on the primary, and where its host name leads.")));
 }
 
-/* A primary answers only during this standby's epoch, so an answer also opens the archive again. */
 static char *
 identify_system(WalReceiverConn *connection, TimeLineID *timeline)
 {
@@ -130,7 +129,6 @@ identify_system(WalReceiverConn *connection, TimeLineID *timeline)
 	require_registered_timeline(connection);
 	(void) GetXLogReplayRecPtr(&replayed_on);
 	fetch_histories(connection, Max(replayed_on, 1));
-	(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	return system_id;
 }
 

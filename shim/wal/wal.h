@@ -22,12 +22,12 @@ extern const char pgraft_restore_script[];
 extern const char pgraft_archive_script[];
 
 extern void pgraft_wrap_commands(void);
-extern char *pgraft_fetch_command(const char *restore, const char *name);
+extern char *pgraft_fetch_command(const char *restore, const char *name, const char *path);
 extern ArchiveMode pgraft_archive_mode(void);
 
 /* ---- archived_wal.c: what is restored ---- */
 
-extern void pgraft_prepare_restore(void);
+extern void pgraft_prepare_restore(bool has_own_wal);
 extern bool pgraft_is_of_ended_timeline(const char *name);
 extern bool pgraft_is_foreign_timeline(TimeLineID timeline, XLogRecPtr start);
 
@@ -48,6 +48,10 @@ extern bool pgraft_has_history(TimeLineID timeline);
 extern void pgraft_remove_last_stand_ins(TimeLineID reached);
 extern bool pgraft_is_of_unregistered_timeline(const char *name);
 extern void pgraft_release_timeline(TimeLineID own, bool has_permit);
+
+/* ---- foreign_timelines.c ---- */
+
+extern void pgraft_find_foreign_timelines(void);
 
 /* ---- archive_ahead.c ---- */
 

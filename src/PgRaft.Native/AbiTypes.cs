@@ -103,6 +103,8 @@ internal unsafe struct PgraftOrder
     public int MemberCount;
     public fixed int Members[Abi.MaxStandbys];
     public fixed byte Conninfo[Abi.ConnInfoBytes];
+    public int UsesArchive;
+    public int Reserved;
 }
 
 [StructLayout(LayoutKind.Sequential)]

@@ -157,6 +157,7 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             Code = (int)code,
             Epoch = role.Epoch,
             Upstream = role.Upstream,
+            UsesArchive = role.UsesArchive ? 1 : 0,
         };
         if (role.Quorum is { } quorum)
         {

@@ -86,10 +86,38 @@ public sealed class WalScriptTests : IDisposable
     {
         Write("member/timelines", Timelines);
         Write("member/archive_closed", "");
-        Assert.Equal(1, Restore(Segment, Fetch));
+        Assert.Equal((1, 1), (Restore(Segment, Fetch), Restore(History, Fetch)));
+        Assert.False(File.Exists($"{_data}/fetched"));
 
         Write("pgraft.recovered", "");
         Assert.Equal(0, Restore(Segment, Fetch));
+    }
+
+    // Run returns only when no process has the script's output any more.
+    [Theory]
+    [InlineData("exec sleep 100")]
+    [InlineData("sleep 100 | cat >fetched")]
+    [InlineData("trap '' TERM; for i in $(seq 20); do sleep 5; done")]
+    [InlineData("timeout 100 sh -c 'sleep 100; true'")]
+    public void A_command_that_hangs_is_ended_when_the_archive_is_closed(string hang)
+    {
+        Write("member/timelines", Timelines);
+
+        Assert.Equal(1, Restore(Segment, $": >member/archive_closed; {hang}"));
+    }
+
+    [Theory]
+    [InlineData("1\t0/3000060\ta test restore\n", 0)]
+    [InlineData("<html>503</html>", 1)]
+    [InlineData("", 1)]
+    public void The_search_for_foreign_timelines_keeps_only_a_history_file(string text, int status)
+    {
+        Write("member/timelines", "1 0/0\n");
+        Write("member/archive_closed", "");
+        Write("archived", text);
+
+        Assert.Equal(status, Run("restore", History, "fetched", Fetch, "kept"));
+        Assert.Equal(status == 0, File.Exists($"{_data}/kept"));
     }
 
     // This "cat" lets the member open the archive right after the old timelines were read.

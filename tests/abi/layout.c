@@ -271,6 +271,8 @@ print_order(void)
 	FIELD(PgraftOrder, member_count);
 	FIELD(PgraftOrder, members);
 	FIELD(PgraftOrder, conninfo);
+	FIELD(PgraftOrder, uses_archive);
+	FIELD(PgraftOrder, reserved);
 }
 
 static void

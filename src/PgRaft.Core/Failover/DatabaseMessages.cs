@@ -279,6 +279,10 @@ public sealed record DatabaseAnswer
     /// <summary>Whether it is a read replica's turn to restart for its settings.</summary>
     public bool IsRestartDue { get; init; }
 
+    /// <summary>Whether the appointed server may lack acknowledged commits, which only the archive
+    /// still has: their loss was accepted, or the servers were put back from snapshots.</summary>
+    public bool MayLackCommits { get; init; }
+
     /// <summary>Whether a server can be rewound from the primary now.</summary>
     public bool IsPrimaryReady { get; init; }
 

@@ -82,7 +82,7 @@ internal sealed class LocalServer(
                         ? options.ConnInfoOf(host, port, selfId, role.Epoch, role.FedFor)
                         : ""),
                 MemberOrder.SetTokens(var tokens) => database.SetTokensAsync(tokens),
-                MemberOrder.Promote => PromoteAsync(state!.History),
+                MemberOrder.Promote(var timeline) => PromoteAsync(state!.History, timeline),
                 MemberOrder.EndSessions => database.EndSessionsAsync(),
                 MemberOrder.Restart restart => RestartAsync(restart, options, answer),
                 _ => Execute(order, state),
@@ -154,9 +154,9 @@ internal sealed class LocalServer(
         return Task.CompletedTask;
     }
 
-    private Task<ServerState> PromoteAsync(TimelineHistory registered)
+    private Task<ServerState> PromoteAsync(TimelineHistory registered, int timeline)
     {
-        TimelineFiles.ReserveNumbers(databaseDirectory, registered);
+        TimelineFiles.ReserveNumbers(databaseDirectory, registered, timeline);
         return database.PromoteAsync();
     }
 

@@ -67,32 +67,37 @@ internal static class TimelineFiles
         return true;
     }
 
-    /// <summary>Before a promotion: makes PostgreSQL skip the numbers of registered timelines that
-    /// this server never got, and that an archive may have. It would follow their real history
-    /// files, so these lie beside stand-ins until it is promoted (new_timeline.c).</summary>
-    public static void ReserveNumbers(string databaseDirectory, TimelineHistory registered)
+    /// <summary>Before a promotion: makes PostgreSQL skip the numbers that an archive may have.
+    /// These are those of all registered timelines, and those that foreign_timelines.c has found.
+    /// PostgreSQL would follow their real history files, so these lie beside stand-ins until it is
+    /// promoted (new_timeline.c).</summary>
+    /// <param name="databaseDirectory">PostgreSQL's data directory.</param>
+    /// <param name="registered">The cluster's timelines.</param>
+    /// <param name="own">The server's timeline. PostgreSQL takes the first free number above it.
+    /// </param>
+    public static void ReserveNumbers(string databaseDirectory, TimelineHistory registered, int own)
     {
-        var timelines = registered.Timelines;
-        int known = registered.Newest.Number;
-        while (known > timelines[0].Number
-            && !DurableFile.Exists(PathOf(databaseDirectory, known)))
-        {
-            known--;
-        }
+        string SkippedOf(int number) => $"{PathOf(databaseDirectory, number)}.skipped";
+        bool IsFree(int number) => !DurableFile.Exists(PathOf(databaseDirectory, number));
 
+        var timelines = registered.Timelines;
         for (int i = 1; i < timelines.Count; i++)
         {
-            if (timelines[i].Number > known)
+            if (timelines[i].Number > own && IsFree(timelines[i].Number))
             {
                 DurableFile.Write(
-                    $"{PathOf(databaseDirectory, timelines[i].Number)}.skipped",
+                    SkippedOf(timelines[i].Number),
                     Encoding.Latin1.GetBytes(TextOf(databaseDirectory, timelines, i)));
             }
         }
 
-        for (int number = known + 1; number <= registered.Newest.Number; number++)
+        for (int number = own + 1;
+            number <= registered.Newest.Number || DurableFile.Exists(SkippedOf(number)); number++)
         {
-            DurableFile.Write(PathOf(databaseDirectory, number), StandIn);
+            if (IsFree(number))
+            {
+                DurableFile.Write(PathOf(databaseDirectory, number), StandIn);
+            }
         }
     }
 

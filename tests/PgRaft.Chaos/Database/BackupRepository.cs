@@ -1,5 +1,5 @@
 // The repository of "pgraft backup" in a chaos run, in place of the plain archive. Its pgBackRest
-// is a script that is slow or out whenever that archive would be.
+// is a script that is slow, refuses or hangs whenever that archive would.
 //
 // Threading: one task. Failure: a command that fails throws with what it has printed.
 using System.Text.Json.Nodes;
@@ -13,6 +13,7 @@ internal sealed class BackupRepository(string root)
         """
         #!/bin/sh
         root=$(dirname "$0")
+        while [ -e "$root/hung" ]; do sleep 0.5; done
         [ ! -e "$root/out" ] || exit 1
         [ ! -e "$root/slow" ] || sleep 1
         exec "$root/pgbackrest.real" "$@"

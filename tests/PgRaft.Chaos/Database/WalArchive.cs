@@ -1,5 +1,5 @@
 // The WAL archive that all servers of a run write to and read from. It never replaces a file by a
-// different one, and now and then it is slow or out, whatever else is going on. Segments are small
+// different one, and now and then it is slow, refuses or hangs, during any fault. Segments are small
 // and compressed, so that many pass through it and an hour of them fits on a disk. With
 // --backups it is the repository of "pgraft backup" (BackupRepository.cs).
 //
@@ -14,6 +14,7 @@ internal sealed class WalArchive(string root, bool hasBackups) : IAsyncDisposabl
     private const string Script =
         """
         root=$(dirname "$0")
+        while [ -e "$root/hung" ]; do sleep 0.5; done
         [ ! -e "$root/out" ] || exit 1
         [ ! -e "$root/slow" ] || sleep 1
         file=$root/files/$2.gz
@@ -29,6 +30,10 @@ internal sealed class WalArchive(string root, bool hasBackups) : IAsyncDisposabl
         exit 1
 
         """;
+
+    // They come in turns, so that a short run has the one that matters most.
+    private static readonly (string Mark, int MostMs)[] Outages =
+        [("hung", 20_000), ("out", 12_000), ("slow", 12_000)];
 
     private readonly CancellationTokenSource _ending = new();
     private Task _outages = Task.CompletedTask;
@@ -81,11 +86,13 @@ internal sealed class WalArchive(string root, bool hasBackups) : IAsyncDisposabl
     public void BeginOutages(int seed) => _outages = Task.Run(async () =>
     {
         var random = new Random(seed);
+        int count = 0;
         while (await RestAsync(random.Next(5000, 30_000)))
         {
-            string mark = Path.Combine(root, random.Next(2) == 0 ? "slow" : "out");
+            var (name, mostMs) = Outages[count++ % Outages.Length];
+            string mark = Path.Combine(root, name);
             await File.WriteAllTextAsync(mark, "");
-            await RestAsync(random.Next(2000, 12_000));
+            await RestAsync(random.Next(2000, mostMs));
             File.Delete(mark);
         }
     });

@@ -43,13 +43,12 @@ public sealed class ArchivedWalTests : ServerTest
             "the standby has new rows", () => standby.ScalarAsync<bool>(HasNewRows));
         Assert.DoesNotContain(Rewind, standby.Log(), StringComparison.Ordinal);
 
-        // It looks into the archive again whenever its stream ends.
+        // It looks into the archive again when its primary is gone.
         int before = standby.Log().Length;
-        await Poll.UntilAsync("the standby runs its restore_command", async () =>
-        {
-            await next.ExecuteAsync("SELECT pg_terminate_backend(pid) FROM pg_stat_replication");
-            return standby.Log()[before..].Contains(_archive.Location, StringComparison.Ordinal);
-        });
+        await next.KillAsync();
+        await Poll.UntilAsync(
+            "the standby runs its restore_command",
+            () => standby.Log()[before..].Contains(_archive.Location, StringComparison.Ordinal));
     }
 
     // Release 1.1 leaves such a standby, and so does a backup that was not consistent yet.
@@ -109,6 +108,9 @@ public sealed class ArchivedWalTests : ServerTest
             TestContext.Current.CancellationToken);
         await standby.RestartAsync();
         await cluster.FollowedAsync(cluster.Servers[1]);
+        await Poll.UntilAsync(
+            "the standby has found the timeline",
+            () => File.Exists($"{standby.DataDirectory}/pg_wal/00000002.history.skipped"));
 
         await cluster.Servers[2].ExecuteAsync("SELECT pgraft_switchover(3)");
 
@@ -220,7 +222,8 @@ public sealed class ArchivedWalTests : ServerTest
 
         await Poll.UntilAsync(
             "it starts as a standby on its own timeline",
-            () => old.Log().Contains("00000002.history is not restored", StringComparison.Ordinal),
+            () => old.Log().Split("is starting with its present data") is [_, var since, ..]
+                && since.Contains("ready to accept read-only", StringComparison.Ordinal),
             TimeSpan.FromSeconds(90));
         next.Settings.Remove("pgraft.replication_address");
         await next.ReloadAsync();

@@ -432,8 +432,15 @@ public sealed class SlotTests : ServerTest
 
         string last = await primary.ScalarAsync<string>("SELECT pg_walfile_name(pg_switch_wal())");
         await Poll.UntilAsync("archived", () => File.Exists(Path.Combine(archive, last)));
+        await primary.ExecuteAsync("SELECT pgraft_maintenance('1 hour')");
         frozen.Abandon();
         await primary.KillAsync();
+        foreach (var standby in cluster.Servers.Running())
+        {
+            await standby.WaitForLogAsync($"restored log file \"{last}\"");
+        }
+
+        await cluster.Servers[2].ExecuteAsync("SELECT pgraft_maintenance(NULL)");
         var next = await cluster.PrimaryAsync(Rejoin);
         Assert.Equal(1, await next.ScalarAsync<long>("SELECT count(*) FROM load"));
         return next;

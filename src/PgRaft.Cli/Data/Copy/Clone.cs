@@ -41,6 +41,14 @@ internal sealed class Clone(TaskSettings settings, Places places)
         RequireRoom(source, ".");
         var command =
             settings.CloneCommand.Trim() == "" ? null : new CloneCommand(settings.CloneCommand);
+        if (command is not null && source.AskLacksStandbys())
+        {
+            ServerLog.Write(
+                "pgraft.clone_command is not used, because commits wait for a standby",
+                "They must not depend on a repository, so the copy comes from the primary.");
+            command = null;
+        }
+
         try
         {
             Make(source, command);

@@ -57,6 +57,16 @@ internal sealed class Source(IToolRunner runner, ConnectionString login, string 
         + "pg_catalog.length(pg_catalog.pg_read_binary_file('PG_VERSION', 0, 1, true))")
         is ["t", _];
 
+    /// <summary>Whether fewer standbys are connected than the source's commits wait for.</summary>
+    public bool AskLacksStandbys()
+    {
+        // The setting is empty, or as in "ANY 1 (pgraft_2_7,pgraft_3_7)".
+        string[] words = string.Concat(Query("SHOW synchronous_standby_names"))
+            .Split([' ', '(', ',', ')'], StringSplitOptions.RemoveEmptyEntries);
+        string[] connected = Query("SELECT application_name FROM pg_catalog.pg_stat_replication");
+        return (ulong)words.Skip(2).Intersect(connected).Count() < NumberIn(words, 1);
+    }
+
     /// <summary>Returns the restarted_lsn of the source's member record.</summary>
     public ulong AskRestartedLsn() =>
         NumberIn(Query("SELECT pg_catalog.current_setting('pgraft.restarted_lsn', true)"), 0);

@@ -44,8 +44,15 @@ internal sealed class Joining(Roles roles, Draining draining)
             (_standing, _isTooFarBehind) = ((server.EndLsn, turn.State.Epoch, turn.NowMs), false);
         }
 
-        return _isTooFarBehind = server.EndLsn < turn.Answer.PrimaryOldestLsn
-            && server is { Role: ServerRole.Standby, EndLsn: > 0, IsDelayed: false }
+        // The archive is opened only when the primary's lack is known, and then needs time too.
+        bool isBehind = ArchiveUse.IsBehindPrimarysWal(turn);
+        if (!isBehind)
+        {
+            _standing.SinceMs = Math.Max(_standing.SinceMs, turn.NowMs - (StuckMs / 2));
+        }
+
+        return _isTooFarBehind = isBehind
+            && server is { Role: ServerRole.Standby, IsDelayed: false }
             && (_isTooFarBehind
                 || (!server.IsReceiving && turn.NowMs - _standing.SinceMs > StuckMs));
     }
@@ -225,7 +232,9 @@ internal sealed class Joining(Roles roles, Draining draining)
             _unarchived = (server.Unarchived, turn.NowMs);
         }
 
-        if (server.Unarchived > 0 && turn.NowMs - _unarchived.SinceMs < ArchiverLimitMs)
+        // Commits must not wait for an archive. The files are kept aside, and archived later.
+        if (server.Unarchived > 0 && turn.NowMs - _unarchived.SinceMs < ArchiverLimitMs
+            && turn.Answer.Status?.State != DatabaseState.CommitsWait)
         {
             return new Move(MemberPhase.Joining)
             {

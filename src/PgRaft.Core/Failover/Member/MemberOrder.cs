@@ -51,6 +51,10 @@ public sealed record RoleSettings(long Epoch, int Upstream = 0, SyncQuorum? Quor
 
     /// <summary>Where the primary is, if the connection leads to a standby of it.</summary>
     public (string Host, int Port)? FedFor { get; init; }
+
+    /// <summary>Whether the server may run its restore_command. Otherwise one that runs is ended.
+    /// </summary>
+    public bool UsesArchive { get; init; }
 }
 
 /// <summary>One thing to be done.</summary>
@@ -74,8 +78,8 @@ public abstract record MemberOrder
     /// <summary>Admit standbys by these tokens, or by their names if there are none.</summary>
     public sealed record SetTokens(IReadOnlyList<MemberToken> Tokens) : MemberOrder;
 
-    /// <summary>Begin the promotion.</summary>
-    public sealed record Promote : MemberOrder;
+    /// <summary>Begin the promotion of a server that is on this timeline.</summary>
+    public sealed record Promote(int Timeline) : MemberOrder;
 
     /// <summary>End the sessions of clients.</summary>
     public sealed record EndSessions : MemberOrder;

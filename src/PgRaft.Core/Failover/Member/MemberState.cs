@@ -303,7 +303,7 @@ public sealed class MemberState
         });
         return state.Phase == EpochPhase.Vacant ? _vacancy.Step(turn, step, _stateSinceMs)
             : state.Primary == _selfId ? _primary.Step(turn, step, input.Members, _stateSinceMs)
-            : _standby.Step(turn, step, input.Settings.Zone);
+            : _standby.Step(turn, step, input);
     }
 
     private MemberOrder.Ask Ask(in MemberInput input, bool isHeld, long nowMs)

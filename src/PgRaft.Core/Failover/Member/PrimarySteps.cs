@@ -9,6 +9,10 @@ internal sealed class PrimarySteps(int selfId, Roles roles)
     // standbys have connected.
     private const int ConnectMs = 1000;
 
+    // PostgreSQL asks an open archive within this time. Once it is told to promote, it may not.
+    private const int ArchiveMs = 600;
+
+    private readonly ArchiveUse _archive = new();
     private long _nextPromoteMs;
 
     /// <summary>The quorum of the role that was ordered last; null = it has to be ordered.
@@ -59,21 +63,29 @@ internal sealed class PrimarySteps(int selfId, Roles roles)
             ? []
             : [.. state.Replicas.Except(members).Except(answer.FedReplicas ?? [])];
 
-    // The promotion waits until the role is in force. That opens the archive again, from which
-    // PostgreSQL learns which timeline numbers are taken.
+    // The promotion waits until the role is in force. It also waits for an answer that the leader
+    // has given since the appointment, which says whether the archive is needed.
     private Move Promote(in Turn turn, IReadOnlyList<int> members)
     {
         var (state, server) = (turn.State, turn.Server);
-        var order = SetRole(turn, state.Next, members);
-        if (order is null && server.RoleEpoch == state.Epoch && server.RoleUpstream == selfId
-            && turn.NowMs >= _nextPromoteMs)
+        bool usesArchive = _archive.IsNeededToPromote(turn, members.Count);
+        if (usesArchive && roles.Last?.UsesArchive != true)
         {
-            _nextPromoteMs = turn.NowMs + Roles.RepeatMs;
-            order = new MemberOrder.Promote();
+            _nextPromoteMs = turn.NowMs + ArchiveMs;
         }
 
-        return new Move(
-            MemberPhase.Promoting, order, "it replays its WAL, to be promoted", IsBusy: true);
+        var order = SetRole(turn, state.Next, members, usesArchive);
+        if (order is null && server.RoleEpoch == state.Epoch && server.RoleUpstream == selfId
+            && turn.Answer.Revision >= state.Revision && turn.NowMs >= _nextPromoteMs)
+        {
+            _nextPromoteMs = turn.NowMs + Roles.RepeatMs;
+            order = new MemberOrder.Promote(turn.History.Newest.Number);
+        }
+
+        string reason = usesArchive
+            ? "it replays its WAL and what its restore_command finds, to be promoted"
+            : "it replays its WAL, to be promoted";
+        return new Move(MemberPhase.Promoting, order, reason, IsBusy: true);
     }
 
     private MemberOrder? ApplyQuorum(in Turn turn, IReadOnlyList<int> members) =>
@@ -81,13 +93,15 @@ internal sealed class PrimarySteps(int selfId, Roles roles)
             ? new MemberOrder.Save(turn.Record with { Epoch = turn.State.Epoch })
             : SetRole(turn, turn.State.Quorums[^1], members);
 
-    private MemberOrder? SetRole(in Turn turn, SyncQuorum? quorum, IReadOnlyList<int> members)
+    private MemberOrder? SetRole(
+        in Turn turn, SyncQuorum? quorum, IReadOnlyList<int> members, bool usesArchive = false)
     {
         InForce = quorum;
         var role = new RoleSettings(turn.State.Epoch, selfId, quorum)
         {
             Members = [.. members.Except(turn.State.Witnesses).Where(id => id != selfId)],
             Replicas = ReplicasOf(turn.State, members, turn.Answer),
+            UsesArchive = usesArchive,
         };
         return roles.Set(role, turn.NowMs);
     }

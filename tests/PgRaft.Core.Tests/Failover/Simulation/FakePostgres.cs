@@ -9,7 +9,7 @@ namespace PgRaft.Core.Tests.Failover.Simulation;
 /// <summary>A copy of a data directory.</summary>
 internal sealed record DiskSnapshot(FakeWal Wal, bool IsStandby, RoleSettings Role);
 
-internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
+internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
 {
     private const ulong ClusterId = 4711;
     private const int MostRejoinTries = 5;
@@ -115,9 +115,6 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
 
     private int Id => node.Id;
 
-    private bool IsBehindArchive =>
-        cluster.Archive.Timeline == Wal.Timeline && !Wal.Contains(cluster.Archive);
-
     public bool Follows(FakePostgres primary) => _source == primary;
 
     public DiskSnapshot TakeSnapshot() => new(Wal, _isStandby, _role);
@@ -179,7 +176,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         Disconnect();
         _standbys.ToList().ForEach(s => s.Disconnect());
         (Role, Permit, IsEnding, _quorum, _tokens) = (null, default, false, null, []);
-        (_committingLsn, _sessions, IsShuttingDown) = (0, 0, false);
+        (_committingLsn, _sessions, IsShuttingDown, _isArchiveOpen) = (0, 0, false, false);
     }
 
     /// <summary>When its worker has ended: a primary writes a checkpoint, and sends it to the
@@ -213,11 +210,11 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
             !IsEnding || _roleInForce.Upstream == node.Id || role.Upstream == 0
                 || role.Upstream == node.Id,
             "a server that restarts is given an upstream");
-        (_role, _quorum) = (role, role.Quorum);
+        (_role, _quorum, _isArchiveOpen) = (role, role.Quorum, role.UsesArchive);
         Later(ReloadMs, ReloadMs + (_clock.Chance(3) ? 1500 : 30), () =>
         {
             _hasSettingsError = HasTypo;
-            if ((HasTypo || StuckAtLsn is not null) && Role == ServerRole.Standby
+            if ((HasTypo || StuckAtLsn is not null || WaitsForArchive) && Role == ServerRole.Standby
                 && _role.Upstream != 0)
             {
                 return;
@@ -240,19 +237,6 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     public void ConnectToRead() => _sessions++;
 
     public void EndSessions() => Later(0, 20, () => (_sessions, _committingLsn) = (0, 0));
-
-    public void Promote(int mostMs = 150) => Later(10, mostMs, () =>
-    {
-        if (Role == ServerRole.Standby)
-        {
-            Disconnect();
-
-            // A timeline with WAL in the archive has its history file there.
-            int timeline = Math.Max(Wal.Timeline, cluster.Archive.Timeline) + 1;
-            (Wal, _isStandby) = (Wal.On(timeline), false);
-            BeginWriting();
-        }
-    });
 
     /// <summary>The worker takes some more turns, until it has handed over Raft leadership.
     /// </summary>
@@ -318,7 +302,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
     /// <summary>What happens by itself, some twenty times a second.</summary>
     public void Tick()
     {
-        if (Unarchived > 0 && Role is not null && _clock.Chance(10))
+        if (Unarchived > 0 && Role is not null && !cluster.DoesArchiveHang && _clock.Chance(10))
         {
             Unarchived--;
         }
@@ -367,7 +351,7 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
             {
                 cluster.Invariants.OnAcknowledged(node, Wal.UpTo(_committingLsn));
                 _confirmed = _quorum?.Needed > 0 ? (Wal.Timeline, _committingLsn) : _confirmed;
-                cluster.Archive = _clock.Chance(10) ? Wal : cluster.Archive;
+                Archive();
             }
 
             _committingLsn = 0;
@@ -414,11 +398,9 @@ internal sealed class FakePostgres(SimulatedCluster cluster, Node node)
         {
             Wal = _clock.Chance(60) && !_source.HasHangingSenders ? _source.Wal : Wal;
         }
-        else if (!TryConnect() && _clock.Chance(2) && cluster.Archive is var archived
-            && archived.Timeline == Wal.Timeline && archived.Contains(Wal))
+        else if (!WaitsForArchive && !TryConnect() && _clock.Chance(2))
         {
-            // Perhaps of a former primary, and beyond the next timeline's fork.
-            Wal = archived;
+            Restore();
         }
     }
 

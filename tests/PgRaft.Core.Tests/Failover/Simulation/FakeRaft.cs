@@ -117,6 +117,15 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
             var answer = isAnswered
                 ? MachineOf(leader).OnReport(report, ViewOf(leader), _clock.NowMs)
                 : null;
+
+            // The status is costly, and only a server with unarchived WAL decides by it.
+            if (answer is not null && node.Server.Unarchived > 0
+                && ViewOf(leader) is { State: { } state } view)
+            {
+                var status = MachineOf(leader).GetStatus(state, view, _clock.NowMs);
+                answer = answer with { Status = status };
+            }
+
             node.After(backMs, () => done(answer, leader.Node));
         });
     }

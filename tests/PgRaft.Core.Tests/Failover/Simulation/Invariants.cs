@@ -80,8 +80,10 @@ internal sealed class Invariants(SimulatedCluster cluster)
         Require(record.Epoch >= node.PromisedEpoch, "a member forgets its promise");
 
     /// <summary>Files that become ready after the decision are kept aside by the shim.</summary>
-    public static void OnDecision(Node node, MemberOrder order) => Require(
-        order is not MemberOrder.Restart { Next: not null } || node.Server.Unarchived == 0,
+    public void OnDecision(Node node, MemberOrder order) => Require(
+        order is not MemberOrder.Restart { Next: not null } || node.Server.Unarchived == 0
+            || cluster.DoesArchiveHang
+            || node.Member!.Answer.Status?.State == DatabaseState.CommitsWait,
         "WAL that was not archived is replaced");
 
     /// <summary>Before a server stops to be rewound or copied.</summary>

@@ -211,7 +211,7 @@ internal sealed class Node
                 Met = Met,
             },
             _clock.NowMs);
-        Invariants.OnDecision(this, order);
+        _cluster.Invariants.OnDecision(this, order);
         if (order is MemberOrder.Ask(var report))
         {
             Ask(member, report);
@@ -323,7 +323,9 @@ internal sealed class Node
                 Server.SetTokens(tokens);
                 break;
             case MemberOrder.Promote:
-                Server.Promote(_clock.Chance(_cluster.SlowPromotionPercent) ? 5000 : 150);
+                Server.Promote(
+                    _clock.Chance(_cluster.SlowPromotionPercent) ? 5000 : 150,
+                    State!.History.Newest.Number);
                 break;
             case MemberOrder.EndSessions:
                 Server.EndSessions();

@@ -27,6 +27,7 @@ internal sealed class RandomRun
             hasWitness: seed < 0)
         {
             LeastPauseMs = chance.OneOf<int>([30, 60, 100]),
+            DoesArchiveHang = chance.Chance(25),
         };
         _clock = _cluster.Clock;
         _snapshots = [.. _cluster.Nodes.Select(n => n.Server.TakeSnapshot())];

@@ -60,6 +60,8 @@ internal sealed class SimulatedCluster
 
     public FakeWal Archive { get; set; } = FakeWal.First;
 
+    public bool DoesArchiveHang { get; set; }
+
     /// <summary>How many of a hundred orders and messages take up to a second.</summary>
     public int SlowPercent { get; set; }
 
