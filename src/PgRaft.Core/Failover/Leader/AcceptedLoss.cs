@@ -63,8 +63,8 @@ internal sealed record AcceptedLoss(long OrderedMs, string OrderedBy)
     // The server with the most WAL, other than the last primary, which the operator wanted
     // replaced. Only those that have reported count, because only their WAL is known for certain.
     private static int MostComplete(FailoverState state, IEnumerable<MemberObservation> members) =>
-        members.Where(m => m.NodeId != state.Primary && m.Priority > 0
+        Succession.Rank(state, members)
+            .Where(m => m.NodeId != state.Primary && m.Priority > 0
                 && m.Report?.Epoch == state.Epoch)
-            .OrderByDescending(m => m.Report!.Value.AgreedLsn).ThenBy(m => m.MissingSlots)
-            .ThenByDescending(m => m.Priority).Select(m => m.NodeId).FirstOrDefault();
+            .MaxBy(m => m.Report!.Value.AgreedLsn)?.NodeId ?? 0;
 }

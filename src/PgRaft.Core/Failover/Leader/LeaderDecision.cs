@@ -19,7 +19,7 @@
 //              best one do not cover acknowledged commits
 //              one that is waited for has restarted since its report   ends the epoch
 //              otherwise                                               appoints the successor, or
-//                                                                      the one with the most WAL
+//                                                                      the best one (Succession)
 //   promoting  the appointed server is silent for failover_after,      ends the epoch
 //              or has withdrawn its report
 //              it has turned out unfit, and a fit one has all commits  ends the epoch
@@ -86,9 +86,6 @@ public static class LeaderDecision
 
     private const string PermitMayBeValid = "the last primary's permit may still be valid";
 
-    // A smaller backlog does not count, because it is replayed in a moment.
-    private const long NotableBacklogBytes = 16L << 20;
-
     /// <summary>The next step; it is proposed with the epoch of the state.</summary>
     public static LeaderAction Next(FailoverState state, LeaderObservations seen) =>
         state.Phase switch
@@ -113,17 +110,9 @@ public static class LeaderDecision
     /// <summary>The standbys that a healthy primary can hand over to, the best first.</summary>
     public static IEnumerable<MemberObservation> Successors(
         FailoverState state, IEnumerable<MemberObservation> members) =>
-        members.Where(m => m.NodeId != state.Primary && m.FollowsEpoch == state.Epoch
-                && m is { Priority: > 0, IsUnknown: false, Unfit: null, WouldServe: true })
-            .OrderBy(m => m.IsDelayed)
-            .ThenBy(m => m.MissingSlots)
-            .ThenBy(m => m.Shortcoming is not null)
-            .ThenBy(m => m.HasProblem)
-            .ThenBy(m => m.IsSlow)
-            .ThenByDescending(m => m.Priority)
-            .ThenBy(m => m.BacklogBytes / NotableBacklogBytes)
-            .ThenBy(m => state.AreApart(state.Primary, m.NodeId))
-            .ThenByDescending(m => m.FlushedLsn);
+        Succession.Rank(state, members.Where(
+            m => m.NodeId != state.Primary && m.FollowsEpoch == state.Epoch
+                && m is { Priority: > 0, IsUnknown: false, Unfit: null, WouldServe: true }));
 
     /// <summary>Whether a server may become the primary without losing more than is allowed.
     /// </summary>
@@ -288,26 +277,10 @@ public static class LeaderDecision
             return Wait("the primary has restarted, and not all standbys have reported their WAL");
         }
 
-        // Slots and a quick promotion matter more than WAL of which no client was told. In async
-        // mode clients may have been told of all WAL, so there the WAL comes first.
-        var next = Candidates(state, seen)
-            .OrderByDescending(m => m.NodeId == state.Successor && m.Unfit is null)
-            .ThenByDescending(m => WouldWrite(state, seen, m))
-            .ThenBy(m => m.IsDelayed)
-            .ThenBy(m => state.Mode == SyncMode.Async ? 0 : m.MissingSlots)
-            .ThenBy(m => m.IsSlow)
-            .ThenByDescending(m => RankOfWal(state, reported, m))
-            .ThenByDescending(m => m.IsReady)
-            .ThenBy(m => m.MissingSlots)
-            .ThenBy(m => m.Shortcoming is not null)
-            .ThenByDescending(m => m.IsRestarted && m.NodeId == state.Primary)
-            .ThenByDescending(m => m.Priority)
-            .ThenByDescending(m => m.NodeId == state.Primary)
-            .ThenBy(m => m.BacklogBytes / NotableBacklogBytes)
-            .ThenBy(m => state.AreApart(state.Primary, m.NodeId))
-            .ThenBy(m => m.BacklogBytes)
-            .ThenBy(m => m.NodeId)
-            .FirstOrDefault();
+        var next = Succession.Rank(
+                state, Candidates(state, seen), m => RankOfWal(state, reported, m),
+                m => WouldWrite(state, seen, m))
+            .MaxBy(m => m.NodeId == state.Successor && m.Unfit is null);
         return next is null
             ? Wait(NoCandidate)
             : new LeaderAction(LeaderStep.Appoint, QuorumChoice.First(state, seen, next.NodeId));

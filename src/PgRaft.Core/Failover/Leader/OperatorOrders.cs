@@ -81,13 +81,13 @@ public readonly struct OperatorOrders(
             CheckNothingIsLost(state, heard);
         }
 
-        // Slots come before the amount of WAL only in sync mode. With less WAL, async mode would
-        // lose more commits, and strict mode might be left without a standby.
-        bool areSlotsFirst = state.Mode == SyncMode.Sync;
-        int successor = heard.Where(m => m.Priority > 0).OrderBy(m => !m.IsReady)
-            .ThenBy(m => areSlotsFirst ? m.MissingSlots : 0)
-            .ThenByDescending(m => m.FlushedLsn).ThenBy(m => m.MissingSlots)
-            .Select(m => m.NodeId).FirstOrDefault();
+        // Standbys with more WAL would be rewound first, and strict mode might be left without one.
+        int successor = Succession.Rank(
+                state, heard.Where(m => m.Priority > 0), m => m.FlushedLsn,
+                state.Mode == SyncMode.Strict
+                    ? m => !heard.Any(other => other.IsReady && other.FlushedLsn > m.FlushedLsn)
+                    : null)
+            .FirstOrDefault()?.NodeId ?? 0;
         return state.Phase == EpochPhase.Vacant
             ? default
             : LeaderOrder.Propose(

@@ -71,7 +71,7 @@ internal static class PrimaryReach
         var standbys = Array.FindAll(members, m => m.NodeId != state.Primary && !m.IsDelayed
             && reports.Recent(state, m.NodeId, nowMs) is
             { Role: ServerRole.Standby, Note: null, Waiting: null, IsIncomplete: false });
-        var best = standbys.Where(m => m.IsReady)
+        var best = Succession.Rank(state, standbys.Where(m => m.IsReady))
             .MaxBy(m => reports[m.NodeId]!.Value.Report.EndLsn);
         return best is not null && QuorumChoice.Of(state, best.NodeId, standbys.Where(
             m => reports.CheckOf(state, m.NodeId, best.NodeId, nowMs)?.Reach < Reach.Refused

@@ -54,6 +54,9 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
     /// <summary>How long its shutdown checkpoint takes; 0 = as chance has it.</summary>
     public int CheckpointMs { get; set; }
 
+    /// <summary>It writes no WAL.</summary>
+    public bool IsIdle { get; set; }
+
     public bool IsRestored { get; set; }
 
     public bool IsRecovered { get; set; }
@@ -357,8 +360,9 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
             _committingLsn = 0;
         }
 
-        bool commits = _committingLsn == 0 && !Permit.IsOpen && Permit.Allows(_clock.NowMs);
-        if (commits || _clock.Chance(5))
+        bool commits =
+            !IsIdle && _committingLsn == 0 && !Permit.IsOpen && Permit.Allows(_clock.NowMs);
+        if (commits || (!IsIdle && _clock.Chance(5)))
         {
             Wal = Wal with { EndLsn = Wal.EndLsn + 1 };
         }
