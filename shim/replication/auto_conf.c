@@ -109,14 +109,14 @@ pgraft_parse_settings(const char *path, bool must_exist, ConfigVariable **items)
 	return ParseConfigFile(path, must_exist, NULL, 0, 0, LOG, items, &last);
 }
 
-/* The value of the last item with that name; NULL if there is none. */
+/* The value of the last item with that name that pgraft has not derived; NULL if there is none. */
 const char *
 pgraft_value_in(const ConfigVariable *item, const char *name)
 {
 	const char *value = NULL;
 
 	for (; item != NULL; item = item->next)
-		if (item->name != NULL && pg_strcasecmp(item->name, name) == 0)
+		if (item->name != NULL && pg_strcasecmp(item->name, name) == 0 && !pgraft_is_derived(item))
 			value = item->value;
 	return value;
 }

@@ -82,16 +82,9 @@ write_role(const PgraftOrder *order, bool *has_changed)
 		{"synchronous_standby_names", standby_names(order)},
 		{"wal_retrieve_retry_interval", RETRY_MS},
 		{"pgraft.role", role_text(order)},	/* follows those that the startup process reads */
-		{"wal_keep_size", psprintf("%dMB", max_wal_size_mb)},
 	};
 
-	/*
-	 * A rewind needs the WAL from the checkpoint before the fork.  A larger wal_keep_size is
-	 * left as it is.
-	 */
-	int			count = lengthof(settings) - (wal_keep_size_mb > max_wal_size_mb ? 1 : 0);
-
-	return pgraft_alter_system(settings, count, has_changed);
+	return pgraft_alter_system(settings, lengthof(settings), has_changed);
 }
 
 static void

@@ -45,6 +45,11 @@ extern void pgraft_execute_order(const PgraftOrder *order, PgraftDatabase *seen)
 extern void pgraft_restore_role(void);
 extern bool pgraft_prepare_join(const PgraftOrder *order, PgraftDatabase *seen);
 
+/* ---- kept_wal.c ---- */
+
+extern bool pgraft_is_derived(const ConfigVariable *item);
+extern void pgraft_derive_wal_keep_size(void);
+
 /* ---- auto_conf.c ---- */
 
 extern uint64 pgraft_written_role(void);

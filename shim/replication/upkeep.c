@@ -168,6 +168,7 @@ static Step steps[] = {
 	{.when = ON_PRIMARY, .run = request_checkpoint},
 	{.when = ON_PRIMARY, .run = pgraft_tend_slots},
 	{.when = ALWAYS, .run = confirm_start},
+	{.when = ALWAYS, .run = pgraft_derive_wal_keep_size},
 	{.when = ALWAYS, .run = pgraft_adopt_leftovers},
 	{.when = ALWAYS, .run = pgraft_tend_archiver},
 	{.when = ALWAYS, .run = pgraft_find_foreign_timelines},

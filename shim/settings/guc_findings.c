@@ -251,7 +251,6 @@ check_own_lines(FindingList *list, const ConfigVariable *lines)
 		{"primary_slot_name", "Each member has a slot of pgraft's; drop yours if it still exists, because it keeps WAL."},
 	};
 	const ConfigVariable *own;
-	int			own_mb;
 
 	for (size_t i = 0; i < lengthof(written); i++)
 	{
@@ -267,17 +266,6 @@ check_own_lines(FindingList *list, const ConfigVariable *lines)
 			.advice = psprintf("Remove that line, and reload. %s", written[i].instead)
 		});
 	}
-	own = find_own_line(lines, "wal_keep_size");
-	if (own == NULL || !parse_int(own->value, &own_mb, GUC_UNIT_MB, NULL) || own_mb <= wal_keep_size_mb)
-		return;
-	add(list, (PgraftFinding) {
-		.subject = "wal_keep_size",
-		.severity = "warning",
-		.text = psprintf("%s asks for %d MB, but postgresql.auto.conf overrides it with %d MB",
-						 place_of(own), own_mb, wal_keep_size_mb),
-		.advice = psprintf("Run ALTER SYSTEM SET wal_keep_size = '%dMB' on this server, and reload: pgraft keeps a value above \"max_wal_size\".",
-						   own_mb)
-	});
 }
 
 /*

@@ -2,6 +2,7 @@
 // byte.
 // Threading: pure. Failure: CommandException for a block that has lost one of its marks.
 using System.Text.RegularExpressions;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Member;
 
@@ -76,6 +77,12 @@ internal static partial class ConfigText
     /// the name "".</summary>
     public static string Filter(string text, Func<string, bool> keeps) => SettingLine().Replace(
         text, line => keeps(NameOf(line)) ? line.Value : "");
+
+    /// <summary>Removes the values that the shim has derived and written.</summary>
+    public static string WithoutDerived(string text) => SettingLine().Replace(
+        text,
+        line => line.Value.Split('\'') is [_, var value, ..]
+            && SettingScopes.IsDerived(NameOf(line), value) ? "" : line.Value);
 
     /// <summary>Puts the block first, because the first rule that matches counts.</summary>
     public static string WithBlock(string text, IEnumerable<string> rules) =>

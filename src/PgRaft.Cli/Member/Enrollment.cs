@@ -75,7 +75,7 @@ internal sealed record Enrollment(
             ? new(s.Key, RawText.Decode(bytes))
             : s)
         .UnionBy(SafeDefaults.Where(s => Major > 14 || s.Key != "archive_library"), s => s.Key)
-        .Where(s => !IsOfOneHost(s.Key));
+        .Where(s => !IsOfOneHost(s.Key) && !SettingScopes.IsDerived(s.Key, s.Value));
 
     /// <summary>Whether the member has a setting in pgraft.conf. Release 1.2 does not say, so then
     /// it is what "pgraft init" usually puts there.</summary>

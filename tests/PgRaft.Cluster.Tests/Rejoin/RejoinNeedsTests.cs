@@ -109,7 +109,7 @@ public sealed class RejoinNeedsTests : ServerTest
     // The user's own lines, in an included file, for settings that pgraft writes.
     private static async Task CheckOverriddenAsync(TestServer server)
     {
-        await FoundAsync(server, "(primary_|synchronous_standby|wal_keep)", isFound: false);
+        await FoundAsync(server, "(primary_|synchronous_standby)", isFound: false);
         await File.WriteAllTextAsync(
             Path.Combine(server.DataDirectory, "own.conf"),
             """
@@ -125,15 +125,10 @@ public sealed class RejoinNeedsTests : ServerTest
         await FoundAsync(server, "synchronous_standby_names notice line 1 of own.conf has no");
         await FoundAsync(server, "primary_conninfo notice line 2 of own.conf has no");
         await FoundAsync(server, "primary_slot_name notice line 3 of own.conf has no");
-        await FoundAsync(server, "wal_keep_size warning line 4 of own.conf asks for 51200 MB");
         Assert.DoesNotContain("made-up", await server.ScalarAsync<string>(
             "SELECT string_agg(c::text, '') FROM pgraft.settings_check c"));
 
-        await server.ExecuteAsync(await server.ScalarAsync<string>(
-            "SELECT substring(advice FROM 'ALTER.*MB''') FROM pgraft.settings_check "
-            + "WHERE name = 'wal_keep_size'"));
-        await server.ReloadAsync();
-        await FoundAsync(server, "wal_keep_size ", isFound: false);
+        await Conditions.UntilAsync(server, "current_setting('wal_keep_size') = '50GB'");
     }
 
     private static async Task FoundAsync(TestServer server, string pattern, bool isFound = true) =>

@@ -102,7 +102,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         {
             Progress.Libraries ??= Libraries.OfUser(Configuration.Current(Libraries.Setting));
             Journal.Save();
-            Files.Edit(Server.AutoConf, WithoutPgraft);
+            Files.Edit(Server.AutoConf, text => WithoutPgraft(ConfigText.WithoutDerived(text)));
         }
 
         Configuration.Remove();

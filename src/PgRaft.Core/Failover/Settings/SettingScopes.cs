@@ -44,7 +44,7 @@ public static class SettingScopes
         (SettingScope.Required,
         [
             "hot_standby", "restart_after_crash", "wal_log_hints", "wal_retrieve_retry_interval",
-            "wal_keep_size", "include*",
+            "include*",
         ]),
         (SettingScope.Risky,
         [
@@ -71,6 +71,10 @@ public static class SettingScopes
     /// <summary>Whether a new server must not copy the setting from a member.</summary>
     public static bool IsOfOneHost(string name) =>
         Of(name) is SettingScope.HostByDefault or SettingScope.Host or SettingScope.Role;
+
+    /// <summary>Whether pgraft has derived this value from another setting (kept_wal.c).</summary>
+    public static bool IsDerived(string name, string value) =>
+        name == "wal_keep_size" && value is ['+', ..];
 
     private static bool Matches(string pattern, string name) => pattern is [.. var start, '*']
         ? name.StartsWith(start, StringComparison.Ordinal)
