@@ -1,5 +1,5 @@
-// What of a secret's file counts: the text, however it was saved. Towards members of release 1.0,
-// whose side of the proof is written out here, it is the bytes.
+// What of a secret's file counts: the text, however it was saved. The answer of a member of
+// release 1.3 is written out here.
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
@@ -61,15 +61,12 @@ public sealed class SavedSecretTests : IDisposable
 
     [Theory]
     [MemberData(nameof(SavedInOtherWays))]
-    public async Task To_members_of_release_1_0_the_bytes_count(string way, byte[] saved)
+    public async Task Members_of_release_1_3_are_asked_for_the_text(string way, byte[] saved)
     {
         Assert.NotEmpty(way);
         var secret = Load(saved);
-        byte[] theirs = saved.AsSpan().TrimEnd(" \t\r\n"u8).ToArray();
+        byte[] theirs = Encoding.ASCII.GetBytes(Plain);
 
-        await TogetherAsync(
-            (stream, token) => CallAsOldAsync(stream, theirs, token),
-            (stream, token) => secret.ProveAsCalledAsync(stream, NodeId, token));
         await TogetherAsync(
             (stream, token) => secret.ProveAsCallerAsync(stream, NodeId, token),
             (stream, token) => AnswerAsOldAsync(stream, theirs, token));
@@ -102,22 +99,13 @@ public sealed class SavedSecretTests : IDisposable
         await answering;
     }
 
-    private static async Task CallAsOldAsync(Stream stream, byte[] secret, CancellationToken token)
-    {
-        byte[] own = RandomNumberGenerator.GetBytes(32);
-        await stream.WriteAsync((byte[])[.. "PGRAFTAU"u8, .. own], token);
-        byte[] answer = new byte[64];
-        await stream.ReadExactlyAsync(answer, token);
-        byte[] both = [.. own, .. answer[..32]];
-        Assert.Equal(OldProof(secret, "pgraft called", both), answer[32..]);
-        await stream.WriteAsync(OldProof(secret, "pgraft caller", both), token);
-    }
-
     private static async Task AnswerAsOldAsync(
         Stream stream, byte[] secret, CancellationToken token)
     {
         byte[] first = new byte[40];
         await stream.ReadExactlyAsync(first, token);
+        byte[] mark = HMACSHA256.HashData("pgraft compares text"u8, first.AsSpan(8, 24));
+        Assert.Equal(mark[..8], first[32..]);
         byte[] own = RandomNumberGenerator.GetBytes(32);
         byte[] both = [.. first[8..], .. own];
         await stream.WriteAsync(

@@ -13,9 +13,8 @@
 // one.
 //
 // The same secret may be saved with other line ends or in UTF-16 (SavedText), so members compare
-// its text. Release 1.0 compares the bytes of the file: with its members, so do we. A caller that
-// compares the text marks its challenge, whose last 8 bytes then follow from the others; to release
-// 1.0 they look random.
+// its text. Releases up to 1.3 do so only for a caller that marks its challenge, whose last 8 bytes
+// then follow from the others.
 //
 // It says who may connect. Against an attacker that can alter the traffic, only TLS helps.
 // Threading: immutable. Failure: a peer that cannot prove it is refused, with a reason for the log.
@@ -44,16 +43,14 @@ internal sealed class ClusterSecret
     private static readonly byte[] Called = Encoding.ASCII.GetBytes("pgraft called");
     private static readonly byte[] Mark = Encoding.ASCII.GetBytes("pgraft compares text");
     private readonly byte[] _text;
-    private readonly byte[] _bytes;
 
     // All that a node which is called may prove.
     private readonly byte[][] _known;
 
-    private ClusterSecret(byte[] text, byte[] bytes, ClusterSecret[] others)
+    private ClusterSecret(byte[] text, ClusterSecret[] others)
     {
         _text = text;
-        _bytes = bytes;
-        _known = [text, bytes, .. others.SelectMany(other => other._known)];
+        _known = [text, .. others.SelectMany(other => other._known)];
     }
 
     /// <summary>Reads the secret: all of the file but white space at its end, however it was saved.
@@ -96,7 +93,7 @@ internal sealed class ClusterSecret
         }
 
         // What is too short as text may be a secret as bytes, and has been one.
-        return new ClusterSecret(text.Length < LeastBytes ? plain : text, plain, others);
+        return new ClusterSecret(text.Length < LeastBytes ? plain : text, others);
     }
 
     /// <summary>Proves it to the node that was called, which has to prove it first.</summary>
@@ -155,15 +152,14 @@ internal sealed class ClusterSecret
                 "It does not begin with a proof that it knows the cluster secret.");
         }
 
-        byte[] secret = IsMarked(first.AsSpan(Magic.Length)) ? _text : _bytes;
         byte[] both = [.. first[Magic.Length..], .. RandomNumber.Bytes(ChallengeBytes)];
         await stream.WriteAsync(
-            (byte[])[.. both[ChallengeBytes..], .. ProofOf(secret, Called, ownId, both)], token)
+            (byte[])[.. both[ChallengeBytes..], .. ProofOf(_text, Called, ownId, both)], token)
             .ConfigureAwait(false);
         byte[] proof = new byte[ProofBytes];
         got = await stream.ReadAtLeastAsync(proof, proof.Length, false, token)
             .ConfigureAwait(false);
-        if (got < proof.Length || !IsProof(secret, Caller, ownId, both, proof))
+        if (got < proof.Length || !IsProof(_text, Caller, ownId, both, proof))
         {
             throw new InvalidDataException(
                 "It has another cluster secret, or none, or expects another node at this address.");
@@ -185,14 +181,8 @@ internal sealed class ClusterSecret
     private static void NewMarkedChallenge(Span<byte> challenge)
     {
         RandomNumber.Bytes(ChallengeBytes - MarkBytes).CopyTo(challenge);
-        MarkOf(challenge).CopyTo(challenge[^MarkBytes..]);
+        Hmac.Of(Mark, challenge[..^MarkBytes]).AsSpan(0, MarkBytes).CopyTo(challenge[^MarkBytes..]);
     }
-
-    private static bool IsMarked(ReadOnlySpan<byte> challenge) =>
-        challenge[^MarkBytes..].SequenceEqual(MarkOf(challenge));
-
-    private static ReadOnlySpan<byte> MarkOf(ReadOnlySpan<byte> challenge) =>
-        Hmac.Of(Mark, challenge[..^MarkBytes]).AsSpan(0, MarkBytes);
 
     private static byte[] ProofOf(byte[] secret, byte[] word, int calledId, byte[] challenges)
     {
