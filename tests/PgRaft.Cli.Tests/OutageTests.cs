@@ -51,7 +51,7 @@ public sealed class OutageTests : ProgramTest
             TestContext.Current.SendDiagnosticMessage($"the check took {watch.Elapsed}");
 
             // In turn, the timeouts alone would add up to 27 s.
-            Assert.InRange(watch.Elapsed.TotalSeconds, 0, TestRun.SharesMachine ? 25 : 12);
+            Assert.InRange(watch.Elapsed.TotalSeconds, 0, 12);
         }
         finally
         {

@@ -101,7 +101,7 @@ test_a_prefix_is_where_everything_goes_or_is_refused()
         [ ! -e tree/out ] || fail "something was installed"
     else
         succeed make -f tree/Makefile install prefix=extra
-        [ "$(find extra -name 'pgraft*.so' -printf '%h\n' | sort -u)" = "$PWD/extra/lib/postgresql" ] ||
+        [ "$(find "$PWD/extra" -name 'pgraft*.so' -printf '%h\n' | sort -u)" = "$PWD/extra/lib/postgresql" ] ||
             fail "$(find extra)"
     fi
 }

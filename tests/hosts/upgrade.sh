@@ -95,9 +95,11 @@ printed_as_shown()
 }
 
 # host, command: an upgrade's own journal is done before the host joins, or before its last deletions.
+# Only a command that continues after a power failure may warn.
 operate_upgrade()
 {
     GOES_ON_WHEN_DONE=1 with_both_versions operate "$@"
+    [ -n "${POWER_FAILURES:-}" ] || has_not_warned
 }
 
 # host, label

@@ -14,16 +14,9 @@ public sealed class ApplierTests
 {
     private static readonly byte[] SmallPut = CommandEncoder.KvPut("key"u8, "value"u8);
 
-    // A new applier's loop runs once, and applies the batch if it meets the commit just then.
     [Fact]
-    public async Task A_batch_of_small_entries_is_applied_by_who_commits()
-    {
-        var limit = TestCluster.Limit;
-        while (!await IsAppliedHereAsync([.. Enumerable.Repeat(SmallPut, 256)]))
-        {
-            Assert.False(limit.IsCancellationRequested, "the batch is always applied elsewhere");
-        }
-    }
+    public async Task A_batch_of_small_entries_is_applied_by_who_commits() =>
+        Assert.True(await IsAppliedHereAsync([.. Enumerable.Repeat(SmallPut, 256)]));
 
     [Fact]
     public async Task Many_entries_are_applied_elsewhere() =>
@@ -90,7 +83,8 @@ public sealed class ApplierTests
 
     private static async Task<bool> IsAppliedHereAsync(params byte[][] commands)
     {
-        await using var fixture = new LogFixture();
+        // The loop starts after the commit, because its first run would compete for the batch.
+        await using var fixture = new LogFixture(startsApplier: false);
         await ReceiveAsync(fixture, commands);
         int committer = 0;
         bool wasHere = false;
@@ -100,6 +94,7 @@ public sealed class ApplierTests
         Volatile.Write(ref committer, Environment.CurrentManagedThreadId);
         fixture.Applier.Commit(commands.Length);
         Volatile.Write(ref committer, 0);
+        fixture.Applier.Start();
 
         await fixture.Applier.WaitAppliedAsync(commands.Length, TestCluster.Limit);
         Assert.Equal(commands.Length, fixture.Machine.AppliedIndex);

@@ -29,7 +29,9 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
     private readonly Applier _applier;
     private readonly Lazy<ConsensusLoop> _loop;
 
-    public LogFixture(int segmentBytes = LogOptions.DefaultSegmentBytes, GatedIo? gate = null)
+    public LogFixture(
+        int segmentBytes = LogOptions.DefaultSegmentBytes, GatedIo? gate = null,
+        bool startsApplier = true)
     {
         Gate = gate ?? new GatedIo();
         var terms = TermStore.Open(_directory, TermGate);
@@ -48,7 +50,10 @@ internal sealed class LogFixture : IAsyncDisposable, IElectionHost
             Path.Combine(_directory, "engine"), _records, terms, _snapshots, Configurations,
             _applier);
         _loop = new Lazy<ConsensusLoop>(NewLoop);
-        _applier.Start();
+        if (startsApplier)
+        {
+            _applier.Start();
+        }
     }
 
     /// <summary>In front of the log's syncs, or of what a given one holds.</summary>
