@@ -205,6 +205,18 @@ public class GoldenTests
     }
 
     [Fact]
+    public void An_abandoned_timeline_is_stored_from_version_6_on()
+    {
+        Command.TryDecode(Golden("failover_logins_v5"), out var command);
+        byte[] whole = [.. command.Value, .. Golden("abandoned_section_v6")];
+
+        Assert.True(FailoverStateFormat.TryDecode(whole, out var state));
+        Assert.Equal(265, state.HighestTimeline);
+        Assert.Equal(whole, FailoverStateFormat.Encode(state));
+        AssertGolden("failover_logins_v5", CommandEncoder.Failover(state, 5));
+    }
+
+    [Fact]
     public void Snapshot_with_failover_state()
     {
         var restored = Machines.Restored(Golden("snapshot_v3"));

@@ -9,6 +9,7 @@
 //   u8 8 | u8 count | u16 node_id…                                         read replicas
 //   u8 9 | i64 revision | 2 × (u16 bytes | UTF-8)                          login rules, since 5
 //   u8 10 | i64 revision | u16 count | record… | u8 count | event…         records, since 6
+//   u8 11 | i32 number                                                     abandoned, since 6
 //   record text name | u16 bytes | UTF-8 value | i64 revision | i64 changed_ms
 //   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
 //          | u64 to_lsn | i64 pause_ms (-1 = not known) | text cause | text ordered_by
@@ -29,12 +30,13 @@ internal static class FailoverSections
     private const byte Replicas = 8;
     private const byte Logins = 9;
     private const byte Records = 10;
+    private const byte Abandoned = 11;
     private const byte AutomaticStandbys = 1;
     private const byte ChosenFailoverAfter = 2;
 
     public delegate T ItemReader<T>(ref ByteReader reader);
 
-    public static void Write(ByteWriter bytes, FailoverState state)
+    public static void Write(ByteWriter bytes, FailoverState state, int version)
     {
         if (state.Resumptions.Count > 0)
         {
@@ -89,6 +91,12 @@ internal static class FailoverSections
             bytes.Byte(Records);
             Write(bytes, state.Records);
         }
+
+        if (state.AbandonedTimeline > 0 && version >= DataVersions.WithRecords)
+        {
+            bytes.Byte(Abandoned);
+            bytes.Int32(state.AbandonedTimeline);
+        }
     }
 
     public static FailoverState Read(ref ByteReader reader, FailoverState state)
@@ -117,6 +125,7 @@ internal static class FailoverSections
                 ? new(reader.Int64(1), reader.LongText(), reader.LongText())
                 : LoginRules.None,
             Records = reader.Skips(Records) ? ReadRecords(ref reader) : ClusterRecords.None,
+            AbandonedTimeline = reader.Skips(Abandoned) ? reader.Int32(1) : 0,
         };
     }
 

@@ -61,7 +61,7 @@ public static class FailoverStateFormat
         Write(bytes, state.Next is { } next ? [next] : []);
         if (version >= DataVersions.WithFailoverSections)
         {
-            FailoverSections.Write(bytes, state);
+            FailoverSections.Write(bytes, state, version);
         }
 
         return bytes.ToArray();

@@ -82,7 +82,7 @@ internal sealed class LocalServer(
                         ? options.ConnInfoOf(host, port, selfId, role.Epoch, role.FedFor)
                         : ""),
                 MemberOrder.SetTokens(var tokens) => database.SetTokensAsync(tokens),
-                MemberOrder.Promote(var timeline) => PromoteAsync(state!.History, timeline),
+                MemberOrder.Promote(var timeline) => PromoteAsync(state!, timeline),
                 MemberOrder.EndSessions => database.EndSessionsAsync(),
                 MemberOrder.Restart restart => RestartAsync(restart, options, answer),
                 _ => Execute(order, state),
@@ -154,9 +154,10 @@ internal sealed class LocalServer(
         return Task.CompletedTask;
     }
 
-    private Task<ServerState> PromoteAsync(TimelineHistory registered, int timeline)
+    private Task<ServerState> PromoteAsync(FailoverState state, int timeline)
     {
-        TimelineFiles.ReserveNumbers(databaseDirectory, registered, timeline);
+        TimelineFiles.ReserveNumbers(
+            databaseDirectory, state.History, timeline, state.HighestTimeline);
         return database.PromoteAsync();
     }
 

@@ -75,7 +75,9 @@ internal static class TimelineFiles
     /// <param name="registered">The cluster's timelines.</param>
     /// <param name="own">The server's timeline. PostgreSQL takes the first free number above it.
     /// </param>
-    public static void ReserveNumbers(string databaseDirectory, TimelineHistory registered, int own)
+    /// <param name="highest">See <see cref="FailoverState.HighestTimeline"/>.</param>
+    public static void ReserveNumbers(
+        string databaseDirectory, TimelineHistory registered, int own, int highest)
     {
         string SkippedOf(int number) => $"{PathOf(databaseDirectory, number)}.skipped";
         bool IsFree(int number) => !DurableFile.Exists(PathOf(databaseDirectory, number));
@@ -92,7 +94,7 @@ internal static class TimelineFiles
         }
 
         for (int number = own + 1;
-            number <= registered.Newest.Number || DurableFile.Exists(SkippedOf(number)); number++)
+            number <= highest || DurableFile.Exists(SkippedOf(number)); number++)
         {
             if (IsFree(number))
             {

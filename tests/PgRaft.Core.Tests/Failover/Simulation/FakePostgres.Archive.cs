@@ -27,9 +27,14 @@ internal sealed partial class FakePostgres
             Disconnect();
             Restore();
 
-            // A timeline with WAL in the archive has its history file there.
-            int taken = Math.Max(reserved, _isArchiveOpen ? cluster.Archive.Timeline : 0);
-            (Wal, _isStandby) = (Wal.On(Math.Max(Wal.Timeline, taken) + 1), false);
+            int number = Math.Max(Wal.Timeline, reserved) + 1;
+            while (reserved > 0 && (_isArchiveOpen || number <= cluster.ForeignTimeline)
+                && cluster.ArchivedTimelines.ContainsKey((SystemId, number)))
+            {
+                number++;
+            }
+
+            (Wal, _isStandby) = (Wal.On(number), false);
             BeginWriting();
         }
     });
@@ -45,10 +50,11 @@ internal sealed partial class FakePostgres
 
     private void Archive()
     {
-        var last = cluster.Archive;
+        var newest = Wal.Timelines[^1];
         Invariants.Require(
-            Wal.Timeline > last.Timeline || Wal.Timelines[^1] == last.Timelines[^1],
+            cluster.ArchivedTimelines.TryAdd((SystemId, newest.Number), newest)
+                || cluster.ArchivedTimelines[(SystemId, newest.Number)] == newest,
             "a timeline has a number that the archive has already");
-        cluster.Archive = _clock.Chance(10) && !cluster.DoesArchiveHang ? Wal : last;
+        cluster.Archive = _clock.Chance(10) && !cluster.DoesArchiveHang ? Wal : cluster.Archive;
     }
 }

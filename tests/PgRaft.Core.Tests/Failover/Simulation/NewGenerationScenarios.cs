@@ -124,6 +124,7 @@ public sealed class NewGenerationScenarios
 
     private static void Begin(SimulatedCluster cluster, Node host, FailoverState state)
     {
+        cluster.ForeignTimeline = cluster.ArchivedTimelines.Keys.Max(key => key.Number);
         cluster.Raft.BeginWith(state);
         host.Start();
         cluster.Until("the server is the primary", () =>

@@ -325,7 +325,7 @@ internal sealed class Node
             case MemberOrder.Promote:
                 Server.Promote(
                     _clock.Chance(_cluster.SlowPromotionPercent) ? 5000 : 150,
-                    State!.History.Newest.Number);
+                    State!.HighestTimeline);
                 break;
             case MemberOrder.EndSessions:
                 Server.EndSessions();

@@ -60,6 +60,12 @@ internal sealed class SimulatedCluster
 
     public FakeWal Archive { get; set; } = FakeWal.First;
 
+    /// <summary>The history files that the archive has, or gets when it works again.</summary>
+    public Dictionary<(ulong SystemId, int Number), Timeline> ArchivedTimelines { get; } = [];
+
+    /// <summary>The last of an earlier generation, which standbys find in the background.</summary>
+    public int ForeignTimeline { get; set; }
+
     public bool DoesArchiveHang { get; set; }
 
     /// <summary>How many of a hundred orders and messages take up to a second.</summary>

@@ -19,6 +19,8 @@ public sealed class WitnessScenarios
             (DatabaseState.Healthy, "any one server, or zone A, B or C"),
             (status.State, $"{status.Survives}"));
 
+        // The primary is lost with WAL that it has not sent.
+        cluster.Until("it is ahead", () => !cluster[2].Server.Wal.Contains(cluster[1].Server.Wal));
         cluster[id].Kill();
         cluster.Run(8000);
 
