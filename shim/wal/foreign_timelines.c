@@ -20,6 +20,10 @@
 #include "access/xlog_internal.h"
 
 #define PAUSE_MS 60000
+
+/* A search waits so long in a new epoch, because its processes would slow the change down. */
+#define EPOCH_PAUSE_MS 3000
+
 #define FETCHED XLOGDIR "/pgraft.searched"
 
 static pid_t
@@ -48,18 +52,20 @@ pgraft_find_foreign_timelines(void)
 {
 	static pid_t child = 0;
 	static int64 due_ms = 0;
-	static uint64 searched_epoch = 0;
+	static uint64 seen_epoch = 0;
 	uint64		epoch = pgraft_epoch_of(pg_atomic_read_u64(&pgraft_shared()->gate.ordered_role));
 	int			status = 1;
 
+	if (epoch != seen_epoch)
+		due_ms = pgraft_boot_ms() + EPOCH_PAUSE_MS;
+	seen_epoch = epoch;
 	if (child != 0 && waitpid(child, &status, WNOHANG) == 0)
 		return;
 	child = 0;
 	if (epoch == 0 || !pgraft_manage_replication || recoveryRestoreCommand[0] == '\0' ||
-		(status != 0 && epoch == searched_epoch && pgraft_boot_ms() < due_ms) ||
+		(status != 0 && pgraft_boot_ms() < due_ms) ||
 		GetRecoveryState() != RECOVERY_STATE_ARCHIVE)
 		return;
-	searched_epoch = epoch;
 	due_ms = pgraft_boot_ms() + PAUSE_MS;
 	child = ask_for_next_number();
 }

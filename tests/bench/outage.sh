@@ -199,7 +199,7 @@ measure()
     end_outage
     if [ "$2" = failover ]; then
         await test ! -e "/proc/$postmaster"
-        control "$primary" start -W
+        control "$primary" start -W 2>/dev/null
     fi
 }
 

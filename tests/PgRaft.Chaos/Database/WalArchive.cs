@@ -1,5 +1,5 @@
 // The WAL archive that all servers of a run write to and read from. It never replaces a file by a
-// different one, and now and then it is slow, refuses or hangs, during any fault. Segments are small
+// different one, and now and then it is slow, refuses or hangs, in any fault. Segments are small
 // and compressed, so that many pass through it and an hour of them fits on a disk. With
 // --backups it is the repository of "pgraft backup" (BackupRepository.cs).
 //

@@ -21,9 +21,17 @@ public sealed class ArchiveOutageTests : ServerTest
         var cluster = await ManagedCluster.StartAsync(configure: Configure);
         Keep(cluster.Servers);
         var (first, second, third) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
-        await first.ExecuteAsync("SELECT pgraft_configure_failover('strict')");
+        await first.ExecuteAsync("SELECT pgraft_configure_failover('strict', 2)");
         await File.WriteAllTextAsync(Outage, "", TestContext.Current.CancellationToken);
         List<string> files = [await FillSegmentAsync(first)];
+
+        // Commits need a standby that has to be copied, and its command would use the backups.
+        await ScatteredData.MakeStrangeAsync(third);
+        third.Settings["pgraft.clone_command"] = $"'sh {_archive.Location}/hang %p'";
+        await third.TryStartAsync();
+        await cluster.SettledAsync(Patience);
+        Assert.Contains("clone_command is not used", third.Log(), StringComparison.Ordinal);
+        await first.ExecuteAsync("SELECT pgraft_configure_failover('strict', 1)");
 
         await Conditions.UntilAsync(third, "pgraft_switchover(2)");
         await third.RestartAsync();
@@ -46,13 +54,6 @@ public sealed class ArchiveOutageTests : ServerTest
         await second.TryStartAsync();
         await cluster.SettledAsync(Patience);
         Assert.Contains("(rewind)", second.Log(), StringComparison.Ordinal);
-
-        // Nor do they wait for a copy from the backups.
-        await ScatteredData.MakeStrangeAsync(second);
-        second.Settings["pgraft.clone_command"] = $"'sh {_archive.Location}/hang %p'";
-        await second.TryStartAsync();
-        await cluster.SettledAsync(Patience);
-        Assert.Contains("clone_command is not used", second.Log(), StringComparison.Ordinal);
 
         File.Delete(Outage);
         await _archive.WaitForAsync([.. files, "00000002.history", "00000003.history"], Patience);
