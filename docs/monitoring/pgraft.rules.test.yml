@@ -516,6 +516,25 @@ tests:
               job: pgraft
             exp_annotations:
               summary: "The backups of pgraft did not restore in their last test"
+  - name: PgraftJobStalled
+    interval: 1m
+    input_series:
+      - series: 'pgraft_job_stalled{job="pgraft", instance="a", name="backup"}'
+        values: '0 1x10'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: PgraftJobStalled
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: PgraftJobStalled
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: pgraft
+              instance: a
+              name: backup
+            exp_annotations:
+              summary: "The background job backup does not succeed on a"
   - name: PgraftArchiveBehind
     interval: 1m
     input_series:

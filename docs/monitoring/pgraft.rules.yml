@@ -192,6 +192,14 @@ groups:
         annotations:
           summary: "The backups of {{ $labels.job }} did not restore in their last test"
 
+      - alert: PgraftJobStalled
+        expr: pgraft_job_stalled == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The background job {{ $labels.name }} does not succeed on {{ $labels.instance }}"
+
       - alert: PgraftArchiveBehind
         expr: max by (job) (pgraft_backup_wal_wait_seconds) > 300
         for: 2m

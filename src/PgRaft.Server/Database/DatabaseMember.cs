@@ -58,6 +58,7 @@ internal sealed class DatabaseMember(
         {
             HostFindings = _inspection.Last.Findings,
             Backups = _inspection.Last.Backups,
+            Jobs = _inspection.Jobs,
         }
         : null;
 

@@ -21,6 +21,9 @@ internal sealed record DatabaseView(
     /// <summary>What the last inspection of this host has found.</summary>
     public HostFinding[] HostFindings { get; init; } = [];
 
+    /// <summary>The background jobs of this host.</summary>
+    public JobResult[] Jobs { get; init; } = [];
+
     /// <summary>See <see cref="Inspection.Backups"/>; null = nothing is known.</summary>
     public IReadOnlyDictionary<string, long>? Backups { get; init; }
 

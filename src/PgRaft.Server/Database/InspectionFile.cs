@@ -1,5 +1,5 @@
 // The file "inspection" in data_dir: what the databases need and this host lacks. The program
-// writes it whenever the shim has it inspect the host (shim/sql/inspection.c). On a primary it also
+// writes it whenever the shim has it inspect the host (shim/sql/jobs.c). On a primary it also
 // has the figures of the backups, for the metrics.
 //
 // Why a file: only a session can read the catalogs of a database, and the worker has none. And a
@@ -49,11 +49,16 @@ internal sealed class InspectionFile(string directory)
     private const int MostLacks = 16;
 
     private readonly Lock _gate = new();
+    private readonly long _startedMs = Environment.TickCount64;
     private volatile Inspection _last = Parse(null);
+    private volatile JobResult[] _jobs = [];
     private Task _reading = Task.CompletedTask;
     private long _dueMs;
 
     public Inspection Last => _last;
+
+    /// <summary>The background jobs, whose file is read together with this one.</summary>
+    public JobResult[] Jobs => _jobs;
 
     public static string TextOf(IEnumerable<HostFinding> findings) => string.Concat(findings
         .Select(f => (string[])[f.Severity, f.Name, f.Users, f.Text, f.Advice])
@@ -111,15 +116,25 @@ internal sealed class InspectionFile(string directory)
         await DedicatedThread.SwitchTo();
         lock (_gate)
         {
-            try
-            {
-                byte[]? bytes = DurableFile.Read(Path.Combine(directory, Name));
-                _last = Parse(bytes is null ? null : Encoding.UTF8.GetString(bytes));
-            }
-            catch (PgraftException)
-            {
-                _last = Parse(null);
-            }
+            long now = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
+            long upSeconds = (Environment.TickCount64 - _startedMs) / 1000;
+            _last = Parse(TryRead(Name));
+            _jobs = Array.ConvertAll(
+                JobResult.Parse(TryRead(JobResult.FileName)), job => job.JudgedAt(now, upSeconds));
+        }
+    }
+
+    private string? TryRead(string name)
+    {
+        try
+        {
+            return DurableFile.Read(Path.Combine(directory, name)) is { } bytes
+                ? Encoding.UTF8.GetString(bytes)
+                : null;
+        }
+        catch (PgraftException)
+        {
+            return null;
         }
     }
 }

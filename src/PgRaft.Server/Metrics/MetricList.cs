@@ -286,8 +286,8 @@ internal static class MetricList
 
     public static readonly MetricInfo BackupInterval = new(
         "pgraft_backup_interval_seconds", Gauge,
-        "How often a backup is due; the metrics of backups exist only on the primary, as of "
-        + "its last inspection");
+        "How often a backup is due; the metrics of backups exist only on the primary, which "
+        + "updates them every minute");
 
     public static readonly MetricInfo BackupLast = new(
         "pgraft_backup_last_time_seconds", Gauge,
@@ -318,6 +318,18 @@ internal static class MetricList
     public static readonly MetricInfo BackupVerifyFailed = new(
         "pgraft_backup_verify_failed", Gauge,
         "Whether that test has failed");
+
+    public static readonly MetricInfo JobStalled = new(
+        "pgraft_job_stalled", Gauge,
+        "Whether a background job of this host has not succeeded for too long", "name");
+
+    public static readonly MetricInfo JobFailed = new(
+        "pgraft_job_failed", Gauge,
+        "Whether its last run has failed", "name");
+
+    public static readonly MetricInfo JobSucceeded = new(
+        "pgraft_job_last_success_time_seconds", Gauge,
+        "When it last succeeded; absent if it never has", "name");
 
     public static readonly MetricInfo Managed = new(
         "pgraft_runtime_managed_bytes", Gauge,
@@ -364,7 +376,7 @@ internal static class MetricList
         DiskFree, DiskSize, Requests, RequestDuration, Forwarded, RequestsPending, Connections,
         DatabasePrimary, DatabaseRole, DatabaseEpoch, DatabaseTimeline, DatabaseLag, DatabaseSync,
         DatabaseState, DatabaseMaintenance, DatabasePause, DatabaseZone, DatabaseSurvives,
-        DatabaseSurvivesZone, .. OfBackups,
+        DatabaseSurvivesZone, .. OfBackups, JobStalled, JobFailed, JobSucceeded,
         Managed, Collections, GcPause, Threads, Resident, Cpu,
     ];
 }

@@ -172,6 +172,7 @@ internal sealed class MetricsPage(NodeReport report, DiskSpaceReader disk)
             .Write(MetricList.DatabaseTimeline, database.Server.Timeline);
         WriteDatabaseStatus(writer, database);
         WriteBackups(writer, database);
+        WriteJobs(writer, database.Jobs);
         if (database.Role != ServerRole.Standby)
         {
             return;
@@ -216,7 +217,7 @@ internal sealed class MetricsPage(NodeReport report, DiskSpaceReader disk)
         }
     }
 
-    // A former primary keeps its figures until its next inspection.
+    // A former primary keeps its figures for up to a minute.
     private static void WriteBackups(MetricWriter writer, DatabaseView database)
     {
         foreach (var metric in MetricList.OfBackups)
@@ -228,6 +229,22 @@ internal sealed class MetricsPage(NodeReport report, DiskSpaceReader disk)
                 writer.Sample(metric, value);
             }
         }
+    }
+
+    private static void WriteJobs(MetricWriter writer, JobResult[] jobs)
+    {
+        void Write(MetricInfo metric, IEnumerable<JobResult> known, Func<JobResult, long> value)
+        {
+            writer.Begin(metric);
+            foreach (var job in known)
+            {
+                writer.Sample(metric, value(job), job.Name);
+            }
+        }
+
+        Write(MetricList.JobStalled, jobs, job => job.IsStalled ? 1 : 0);
+        Write(MetricList.JobFailed, jobs, job => job.Problem == "" ? 0 : 1);
+        Write(MetricList.JobSucceeded, jobs.Where(job => job.HasSucceeded), job => job.Since);
     }
 
     private static void WriteSurvival(MetricWriter writer, Survival survives)

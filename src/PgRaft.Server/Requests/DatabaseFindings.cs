@@ -20,7 +20,16 @@ internal static class DatabaseFindings
             Maintenance(database), MissingZones(database.State, members), Zones(database),
             Logins(database), Lost(database), Replayed(database.State),
         }.OfType<Finding>().Concat(database.HostFindings.Select(
-            f => new Finding(f.Name, null, f.Severity, f.Finding, f.Advice)));
+            f => new Finding(f.Name, null, f.Severity, f.Finding, f.Advice)))
+            .Concat(database.Jobs.Where(job => job.IsStalled).Select(Stalled));
+
+    private static Finding Stalled(JobResult job) => new(
+        "job", job.Name, "warning",
+        job.Problem == ""
+            ? $"the background job \"{job.Name}\" does not run, or does not end"
+            : $"the background job \"{job.Name}\" keeps failing: {job.Problem}",
+        "Correct the cause, and run \"pgraft check\", which starts all jobs. See "
+            + "\"PgraftJobStalled\" in troubleshooting.md.");
 
     private static Finding? Writes(DatabaseView database) =>
         database.Status is { TakesWrites: false } status

@@ -1,0 +1,48 @@
+// What the core makes of the file "jobs", in which the program records its background jobs.
+using PgRaft.Server.Database;
+using PgRaft.Server.Protocol;
+using PgRaft.Server.Tests.Fakes;
+using PgRaft.Server.Tests.Metrics;
+
+using Xunit;
+
+namespace PgRaft.Server.Tests.Database;
+
+public sealed class JobReportTests
+{
+    private static readonly string Golden =
+        File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "../../../golden/jobs_v1.txt"));
+
+    [Fact]
+    public void A_silent_job_is_stalled_unless_the_server_was_down_meanwhile()
+    {
+        var jobs = JobResult.Parse($"{Golden}torn\t17");
+
+        Assert.Equal(Golden, string.Concat(jobs.Select(job => job.Line)));
+        Assert.False(jobs[0].JudgedAt(jobs[0].Since + 2159, upSeconds: 9000).IsStalled);
+        Assert.True(jobs[0].JudgedAt(jobs[0].Since + 2160, upSeconds: 9000).IsStalled);
+        Assert.False(jobs[0].JudgedAt(jobs[0].Since + 9000, upSeconds: 10).IsStalled);
+    }
+
+    [Fact]
+    [Trait("Category", "slow")]
+    [ValuesOf("pgraft_job_stalled", "pgraft_job_failed", "pgraft_job_last_success_time_seconds")]
+    public async Task Each_server_has_the_metrics_of_its_jobs()
+    {
+        await using var cluster = await FailoverTests.StartAsync(new FakeServers());
+        File.WriteAllText(Path.Combine(cluster.DataDirectory(2), JobResult.FileName), Golden);
+
+        await cluster.CallAsync(2, RequestCode.ReadInspection);
+
+        Assert.Equal(
+            [
+                "failed{name=\"backup-plan\"} 1", "failed{name=\"inspection\"} 0",
+                "last_success_time_seconds{name=\"inspection\"} 1772370000",
+                "stalled{name=\"backup-plan\"} 1", "stalled{name=\"inspection\"} 0",
+            ],
+            (await Scrape.OfAsync(cluster, 2)).Samples
+                .Where(sample => sample.Key.StartsWith("pgraft_job_", StringComparison.Ordinal))
+                .Select(sample => $"{sample.Key["pgraft_job_".Length..]} {(long)sample.Value}")
+                .Order(StringComparer.Ordinal));
+    }
+}
