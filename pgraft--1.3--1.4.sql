@@ -163,6 +163,174 @@ $$;
 
 -- Tasks, jobs and backups
 
+-- A member has another host do something by naming one of the program's tasks (HostTasks.cs).  A log may
+-- show the request, so secrets in it are encrypted.
+
+CREATE FUNCTION pgraft.run_program(task text, request text) RETURNS text
+	AS 'MODULE_PATHNAME', 'pgraft_answer_task' LANGUAGE C STRICT VOLATILE;
+COMMENT ON FUNCTION pgraft.run_program(text, text) IS 'has the program pgraft do a task on this host';
+
+CREATE FUNCTION pgraft.require_member() RETURNS void
+	LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolsuper OR rolname = 'pgraft_replicator')) THEN
+		RAISE insufficient_privilege USING MESSAGE = 'pgraft: only a member may call this function',
+			HINT = 'Run the program pgraft on a server''s host.';
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION pgraft.require_member() IS 'fails unless a member or a superuser has logged in';
+
+CREATE FUNCTION pgraft.run_task(task text, request text) RETURNS text
+	LANGUAGE sql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT pgraft.require_member();
+	SELECT pgraft.run_program(task, request);
+$$;
+COMMENT ON FUNCTION pgraft.run_task(text, text) IS 'does a task on this host for another member';
+
+CREATE OR REPLACE FUNCTION pgraft.try_repository() RETURNS text
+	LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT nullif(pgraft.run_program('try-repository'::text, ''::text), '');
+$$;
+
+CREATE OR REPLACE FUNCTION pgraft.try_upgrade(major integer, saves_state boolean) RETURNS text
+	LANGUAGE sql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT nullif(pgraft.run_program(CASE WHEN saves_state THEN 'save-for-upgrade' ELSE 'try-upgrade' END, major::text), '');
+$$;
+
+CREATE OR REPLACE FUNCTION pgraft.rotate(request text) RETURNS json
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	home text := regexp_replace(current_setting('pgraft.cluster_secret_file'), '[^/]*$', '');
+BEGIN
+	IF request IS NULL THEN
+		RETURN CASE WHEN home LIKE '%.pgraft/'
+			THEN pg_read_file(home || 'rotation/secrets.json', 0, 65536, true)::json->'stage' END;
+	END IF;
+	PERFORM pgraft.require_member();
+	IF request = 'password' THEN
+		EXECUTE format('ALTER ROLE pgraft_replicator PASSWORD %L',
+			pg_read_file(home || 'rotation/secrets.json')::json->>'verifier');
+		RETURN NULL;
+	END IF;
+	RETURN pgraft.run_program('rotate'::text, request);
+END
+$$;
+
+CREATE FUNCTION pgraft.read_state() RETURNS bytea
+	AS 'MODULE_PATHNAME', 'pgraft_read_state' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION pgraft.read_state() IS 'what pgraft_backup() writes';
+
+CREATE OR REPLACE FUNCTION pgraft.get_state(known_index bigint) RETURNS bytea
+	LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT pgraft.read_state() WHERE known_index IS DISTINCT FROM @extschema@.pgraft_get_applied_index();
+$$;
+
+-- Where the local superuser needs a password, backups are made as pgraft_replicator, which can copy the
+-- whole database anyway.  It has pgBackRest's functions only meanwhile, because pg_upgrade fails on a
+-- privilege for a function that the next version has renamed.  The user's event triggers do not fire.
+
+CREATE FUNCTION pgraft.allow_backup(is_allowed boolean) RETURNS void
+	LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET session_replication_role = replica AS $$
+BEGIN
+	PERFORM pgraft.require_member();
+	EXECUTE format(
+		CASE WHEN is_allowed THEN 'GRANT EXECUTE ON FUNCTION %s TO pgraft_replicator'
+			ELSE 'REVOKE EXECUTE ON FUNCTION %s FROM pgraft_replicator' END,
+		(SELECT string_agg(oid::regprocedure::text, ', ') FROM pg_proc
+		WHERE pronamespace = 'pg_catalog'::regnamespace AND proname IN ('pg_backup_start', 'pg_backup_stop',
+			'pg_start_backup', 'pg_stop_backup', 'pg_create_restore_point', 'pg_switch_wal')));
+END
+$$;
+COMMENT ON FUNCTION pgraft.allow_backup(boolean) IS 'lets pgBackRest work as the members'' role, or ends that';
+
+CREATE FUNCTION pgraft.get_host_settings() RETURNS json
+	LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT pgraft.require_member();
+	SELECT json_build_object(
+		'cluster', current_setting('pgraft.cluster_id'),
+		'system_id', (SELECT system_identifier::text FROM pg_control_system()),
+		'major', current_setting('server_version_num')::integer / 10000,
+		'secret', '', 'passfile', '', 'authority', '', 'authority_key', NULL,
+		'hba', translate(encode(pg_read_binary_file(current_setting('hba_file')), 'base64'), E'\n', ''),
+		'ident', translate(encode(pg_read_binary_file(
+			current_setting('ident_file'), 0, (pg_stat_file(current_setting('ident_file'), true)).size, true), 'base64'), E'\n', ''),
+		'overrides', ARRAY(SELECT DISTINCT lower(name) FROM pg_file_settings
+			WHERE name IS NOT NULL AND sourcefile LIKE '%/pgraft.conf'),
+		'settings', (SELECT json_object_agg(name, setting) FROM (
+			SELECT DISTINCT ON (name) name, setting FROM (
+				SELECT lower(name) AS name, setting, seqno FROM pg_file_settings WHERE name IS NOT NULL
+				UNION ALL
+				SELECT name, setting, NULL FROM pg_settings WHERE name IN ('max_connections',
+					'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions',
+					'max_locks_per_transaction', 'wal_level', 'listen_addresses', 'port')) every
+			ORDER BY name, seqno DESC NULLS FIRST) last));
+$$;
+COMMENT ON FUNCTION pgraft.get_host_settings() IS 'what pgraft.enroll() gives, without the secrets';
+
+-- The backups' plan is a record of the cluster (PlanRecord.cs), and the table of release 1.3 becomes a view.
+
+CREATE FUNCTION pgraft.get_backup_plan() RETURNS TABLE (
+	repository text, every interval, keep interval, last_backup_at timestamptz, restorable_from timestamptz,
+	failed_at timestamptz, failure text, verified_at timestamptz, verify_failure text)
+	LANGUAGE plpgsql ROWS 1 SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN QUERY SELECT plan.*
+	FROM pgraft.get_records('backup/plan'::text, false) r, json_populate_record(NULL::pgraft.backup_plan, r.value::json) plan
+	WHERE r.name = 'backup/plan';
+EXCEPTION WHEN feature_not_supported OR object_not_in_prerequisite_state THEN
+	-- A server without records has no plan.
+	RETURN;
+END
+$$;
+COMMENT ON FUNCTION pgraft.get_backup_plan() IS 'the row of pgraft.backup_plan';
+
+REVOKE ALL ON FUNCTION pgraft.run_program(text, text), pgraft.require_member(), pgraft.run_task(text, text),
+	pgraft.read_state(), pgraft.allow_backup(boolean), pgraft.get_host_settings(), pgraft.get_backup_plan() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.run_task(text, text), pgraft.allow_backup(boolean), pgraft.get_host_settings()
+	TO pgraft_admin;
+GRANT EXECUTE ON FUNCTION pgraft.get_backup_plan() TO pgraft_monitor, pg_read_all_data;
+
+-- A rollback does not take the record back.  That does no harm, because the table counts while it exists.
+DO $$
+DECLARE
+	plan text;
+	grants text;
+BEGIN
+	LOCK pgraft.backup_plan;
+
+	-- The answer is empty for a row that came with a copy of another cluster's database.
+	SELECT pgraft.run_program('seal-plan'::text, (to_jsonb(p) - 'state'::text - 'settings'::text
+		|| jsonb_build_object('keep_days', ceil(extract(epoch FROM keep) / 86400)::integer))::text) INTO plan
+	FROM pgraft.backup_plan p WHERE EXISTS (SELECT FROM pg_settings WHERE name = 'pgraft.manage_replication' AND setting = 'on');
+
+	-- Whoever may read one of the columns that stay keeps that right.
+	SELECT string_agg(format(
+		'GRANT SELECT (%I) ON pgraft.backup_plan TO %s; GRANT EXECUTE ON FUNCTION pgraft.get_backup_plan() TO %2$s;',
+		a.attname, CASE acl.grantee WHEN 0 THEN 'PUBLIC' ELSE acl.grantee::regrole::text END), ' ') INTO grants
+	FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid, aclexplode(c.relacl || a.attacl) acl
+	WHERE c.oid = 'pgraft.backup_plan'::regclass AND a.attnum BETWEEN 1 AND 9 AND acl.privilege_type = 'SELECT'
+		AND acl.grantee NOT IN (c.relowner, 'pgraft_monitor'::regrole::oid);
+
+	DROP TABLE pgraft.backup_plan;
+	CREATE VIEW pgraft.backup_plan AS SELECT * FROM pgraft.get_backup_plan();
+	REVOKE ALL ON pgraft.backup_plan FROM PUBLIC;
+	GRANT SELECT ON pgraft.backup_plan TO pgraft_monitor;
+	IF grants IS NOT NULL THEN
+		EXECUTE grants;
+
+		-- Else they would count as the extension's own, and pg_dump would leave them out.
+		DELETE FROM pg_init_privs WHERE (classoid, objoid) IN (
+			('pg_class'::regclass::oid, 'pgraft.backup_plan'::regclass::oid),
+			('pg_proc'::regclass::oid, 'pgraft.get_backup_plan()'::regprocedure::oid));
+	END IF;
+	IF plan <> '' THEN
+		PERFORM pgraft.set_record('backup/plan'::text, NULL::bigint, plan, NULL::text);
+	END IF;
+END
+$$;
+COMMENT ON VIEW pgraft.backup_plan IS 'where and how often backups are made, and how the last ones have ended';
+
 -- Generations
 
 -- Poolers

@@ -172,7 +172,7 @@ static Step steps[] = {
 	{.when = ALWAYS, .run = pgraft_adopt_leftovers},
 	{.when = ALWAYS, .run = pgraft_tend_archiver},
 	{.when = ALWAYS, .run = pgraft_find_foreign_timelines},
-	{.when = ALWAYS, .run = pgraft_keep_inspecting},
+	{.when = ALWAYS, .run = pgraft_keep_jobs_running},
 };
 
 static void

@@ -20,6 +20,8 @@ PGRAFT_MARKER(RESUMPTIONS, DATA_DIR, "resumptions", "core", "backends", "once a 
 PGRAFT_MARKER(SERVERS, DATA_DIR, "servers", "core", "the command `pgraft`", "once the leader has named other servers")
 PGRAFT_MARKER(MEMBERS, DATA_DIR, "members", "core", "core", "on a read replica, once the leader has answered")
 PGRAFT_MARKER(INSPECTION, DATA_DIR, "inspection", "program", "core, worker", "from the first inspection of the host on")
+PGRAFT_MARKER(JOBS, DATA_DIR, "jobs", "program", "core, program", "from the first background job on")
+PGRAFT_MARKER(JOBS_LOCK, DATA_DIR, "jobs.lock", "program", "program", "as long as `jobs`")
 PGRAFT_MARKER(AUTHENTICATES, PGDATA, "pgraft_authenticates", "core", "core", "while the member requires the member key")
 
 /* The cluster's settings. */

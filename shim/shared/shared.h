@@ -225,6 +225,7 @@ extern void pgraft_check_struct_sizes(void);
 
 extern void pgraft_keep_environment(void);
 extern int	pgraft_spawn(char *const arguments[], pid_t *child);
+extern int	pgraft_spawn_with(char *const arguments[], const int *files, pid_t *child);
 
 /* ---- role.c ---- */
 

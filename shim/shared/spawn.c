@@ -33,10 +33,21 @@ pgraft_keep_environment(void)
 int
 pgraft_spawn(char *const arguments[], pid_t *child)
 {
+	return pgraft_spawn_with(arguments, NULL, child);
+}
+
+/* "files" are the command's standard input and output.  With NULL it has this process's. */
+int
+pgraft_spawn_with(char *const arguments[], const int *files, pid_t *child)
+{
+	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attributes;
 	sigset_t	signals;
 	int			error;
 
+	(void) posix_spawn_file_actions_init(&actions);
+	for (int i = 0; files != NULL && i < 2; i++)
+		(void) posix_spawn_file_actions_adddup2(&actions, files[i], i);
 	(void) posix_spawnattr_init(&attributes);
 	sigfillset(&signals);
 	(void) posix_spawnattr_setsigdefault(&attributes, &signals);
@@ -44,8 +55,9 @@ pgraft_spawn(char *const arguments[], pid_t *child)
 	(void) posix_spawnattr_setsigmask(&attributes, &signals);
 	(void) posix_spawnattr_setflags(&attributes,
 									POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
-	error = posix_spawnp(child, arguments[0], NULL, &attributes, arguments,
+	error = posix_spawnp(child, arguments[0], &actions, &attributes, arguments,
 						 kept_environment != NULL ? kept_environment : environ);
 	(void) posix_spawnattr_destroy(&attributes);
+	(void) posix_spawn_file_actions_destroy(&actions);
 	return error;
 }

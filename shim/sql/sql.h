@@ -98,9 +98,9 @@ extern const char *pgraft_role_name(int32 role);
 
 extern void pgraft_warn_of_rules(FunctionCallInfo fcinfo, int first);
 
-/* ---- inspection.c ---- */
+/* ---- jobs.c ---- */
 
-extern void pgraft_keep_inspecting(void);
+extern void pgraft_keep_jobs_running(void);
 
 /* ---- trial_start.c ---- */
 

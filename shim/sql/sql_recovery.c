@@ -14,6 +14,8 @@
  */
 #include "sql/sql.h"
 
+#include <unistd.h>
+
 #include "catalog/pg_authid.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -25,6 +27,7 @@
 
 PG_FUNCTION_INFO_V1(pgraft_backup);
 PG_FUNCTION_INFO_V1(pgraft_backup_info);
+PG_FUNCTION_INFO_V1(pgraft_read_state);
 PG_FUNCTION_INFO_V1(pgraft_restore);
 PG_FUNCTION_INFO_V1(pgraft_recover_cluster);
 
@@ -61,6 +64,27 @@ pgraft_backup(PG_FUNCTION_ARGS)
 	pgraft_request_init(&request, PGRAFT_REQ_BACKUP, true, "write a backup");
 	pgraft_add_text(&request, PG_GETARG_TEXT_PP(0));
 	PG_RETURN_INT64(pgraft_call_int64(&request));
+}
+
+/* Returns what pgraft_backup writes.  Base backups and rewinds pass over a file with such a name. */
+Datum
+pgraft_read_state(PG_FUNCTION_ARGS)
+{
+	static Datum state;
+	char	   *path = psprintf("%s/pgsql_tmp.pgraft_state.%d", DataDir, MyProcPid);
+
+	(void) unlink(path);
+	PG_TRY();
+	{
+		(void) DirectFunctionCall1(pgraft_backup, CStringGetTextDatum(path));
+		state = DirectFunctionCall1(pg_read_binary_file_all, CStringGetTextDatum(path));
+	}
+	PG_FINALLY();
+	{
+		(void) unlink(path);
+	}
+	PG_END_TRY();
+	return state;
 }
 
 /* Even a defective core must not cause a null here, because no column of these results has one. */

@@ -22,7 +22,7 @@ internal sealed partial class Verbs
     private Command[] BadDayVerbs() =>
     [
         Verb(
-            "backup", "Make a backup now. Run this on the primary's host.",
+            "backup", "Make a backup of the primary now.",
             [
                 Full,
                 Verb(

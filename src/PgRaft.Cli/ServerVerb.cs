@@ -1,6 +1,7 @@
 // The verb that only the shim runs. "pgraft for-server 1 check" asks whether the data could be
 // replaced, and "pgraft for-server 1 rejoin" carries out the task. Both print a refusal, if any.
-// "pgraft for-server 1 inspect" records what the databases need and this host lacks.
+// "jobs" runs the background jobs that are due, "inspect" runs all of them, and "task" answers
+// another member (HostTasks.cs).
 //
 // The 1 is the version of this interface. A running server keeps its library when a package is
 // upgraded, so a later release must still answer "1 check".
@@ -15,6 +16,7 @@ namespace PgRaft.Cli;
 internal static class ServerVerb
 {
     private const int StandardOutput = 1;
+    private const string UsualPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
     public static ExitCode Run()
     {
@@ -22,23 +24,16 @@ internal static class ServerVerb
         {
             string[] words = RawText.Words(RawText.Decode(Files.ReadBytes("/proc/self/cmdline")));
             var settings = new TaskSettings(words);
-            if (words is [_, _, "1", var task, ..] && task is "inspect" or RotatingHost.Task
-                or BackupUpkeep.BackUpTask or BackupUpkeep.TryTask)
+            if (words is [_, _, "1", not ("check" or "rejoin") and var what, ..])
             {
-                return RunBesideServer(task, settings);
-            }
-
-            if (words is [_, _, "1", HostTrial.TryTask or HostTrial.SaveTask, ..])
-            {
-                return HostTrial.Run(words[3], Libc.RealPath(settings.Data), settings.Major);
+                return RunBesideServer(what, settings);
             }
 
             string? refusal = words switch
             {
                 [_, _, "1", "check", ..] => new Layout(settings, new(settings)).FindObstacle(),
                 [_, _, "1", "rejoin", ..] => new RejoinTask(settings).Run(),
-                _ => throw new IOException(
-                    "this program is of another release than the server's library"),
+                _ => throw OfOtherRelease(),
             };
             Libc.WriteAll(
                 StandardOutput, RawText.Encode(ServerLog.OneLine(refusal ?? "")), "output");
@@ -56,28 +51,44 @@ internal static class ServerVerb
         }
     }
 
-    private static ExitCode RunBesideServer(string task, TaskSettings settings)
+    private static IOException OfOtherRelease() =>
+        new("this program is of another release than the server's library");
+
+    private static string ReadRequest() => RawText.Decode(Libc.ReadRest(0, "the request"));
+
+    private static ExitCode RunBesideServer(string what, TaskSettings settings)
     {
+        // Debian starts a server without PATH.
+        Environment.SetEnvironmentVariable(
+            "PATH", Environment.GetEnvironmentVariable("PATH") ?? UsualPath);
         string data = Libc.RealPath(settings.Data);
         var server = new LocalServer(data, data);
-        var backups = new BackupUpkeep(server);
-        var rotation = new RotatingHost(server, new Output(isJson: false));
-        if (task == RotatingHost.Task)
+        var tasks = new HostTasks(server, settings);
+        return what switch
         {
-            return rotation.Answer(Console.In.ReadToEnd());
+            "inspect" or "jobs" or JobRunner.OneJob => RunJobs(what, server, settings),
+            "task" => tasks.Answer(ReadRequest()),
+            HostTasks.LongTask => tasks.AnswerLater(ReadRequest()),
+            BackupUpkeep.TryTask or RotatingHost.Task or HostTrial.TryTask or HostTrial.SaveTask =>
+                tasks.AnswerInFile(what, ReadRequest()),
+            _ => throw OfOtherRelease(),
+        };
+    }
+
+    private static ExitCode RunJobs(string what, LocalServer server, TaskSettings settings)
+    {
+        using var files = new JobFiles(settings.MemberDirectory);
+        var runner = new JobRunner(server, files, JobTable.Of(server, files));
+        if (what == JobRunner.OneJob)
+        {
+            Detached.Leave();
+            runner.RunHere(settings.Name);
+            return ExitCode.Done;
         }
 
-        if (task != "inspect")
-        {
-            return task == BackupUpkeep.BackUpTask ? backups.BackUp() : backups.TryRepository();
-        }
-
-        string figures = "";
-        ServerLog.Try(rotation.FollowPassword);
-        ServerLog.Try(() => figures = backups.Keep(mayBackUp: true));
-        new StateCopy(server).Keep(new Output(isJson: false));
-        return new HostNeeds(server).Record(settings.MemberDirectory, figures)
-            ? ExitCode.Done
-            : ExitCode.Unavailable;
+        return runner.RunAll(isForced: what == "inspect")
+            .Any(failed => what == "jobs" || failed == JobTable.Inspection)
+            ? ExitCode.Failed
+            : ExitCode.Done;
     }
 }

@@ -36,6 +36,14 @@ public abstract class BackupTest : ProgramTest
         return segment;
     }
 
+    /// <summary>Waits until the repository has a state of the cluster with that text.</summary>
+    private protected Task AwaitSavedAsync(Site primary, string text) => Poll.UntilAsync(
+        $"the repository has a state with \"{text}\"",
+        () => primary.SqlAsync("SELECT pgraft.inspect_host()"),
+        _ => Directory.GetFiles($"{Repo}/archive", "0*.pgraft", SearchOption.AllDirectories)
+            .Any(file => File.ReadAllText(file).Split('\0', 2)[1].Contains(text)),
+        TimeSpan.FromSeconds(90));
+
     /// <summary>A host that has pgBackRest. The server's user may not be able to read the tree.
     /// </summary>
     private protected async Task<Site> NewHostAsync()

@@ -20,13 +20,7 @@ public sealed class RestoreTests : LivedInTest
         // No backup has these two changes.
         await first.ExpectAsync(0, "", "config", "set", "lock_timeout=77s");
         await first.ExpectAsync(0, "", "hba", "add", "host shop clerk 192.0.2.0/24 reject");
-        await Poll.UntilAsync(
-            "the database has them",
-            () => sites[1].SqlAsync("""
-                SELECT pgraft.inspect_host();
-                SELECT position('clerk' IN state) > 0 FROM pgraft.backup_plan
-                """),
-            answer => answer == "t\nt", TimeSpan.FromSeconds(90));
+        await AwaitSavedAsync(sites[1], "clerk");
         await ArchiveAsync(sites[1]);
         string secret = File.ReadAllText($"{first.Home}/secret");
 

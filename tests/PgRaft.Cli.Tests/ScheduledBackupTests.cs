@@ -10,7 +10,6 @@ public sealed class ScheduledBackupTests : BackupTest
         var (sites, invitation) = await StartAsync(3);
         var first = sites[0];
         await first.ExpectAsync(3, "not set up", "backup");
-        await sites[1].ExpectAsync(3, "not the primary", "backup", "setup", "--repo", Repo);
 
         // The second host cannot use the repository, so nothing is archived yet.
         string blocked = $"{sites[1].Home}/pgbackrest/pgbackrest.conf";
@@ -18,7 +17,8 @@ public sealed class ScheduledBackupTests : BackupTest
         await first.ExpectAsync(5, "node 2 does not reach", "backup", "setup", "--repo", Repo);
         Assert.Equal("(disabled)", await first.SqlAsync("SHOW archive_command"));
         Directory.Delete(blocked);
-        await first.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await sites[1].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        Assert.Equal("f", await first.SqlAsync("SELECT pg_is_in_recovery()"));
 
         var late = await AddAsync(invitation);
         await first.AwaitHealthyAsync();

@@ -241,6 +241,9 @@ internal static class Libc
     [DllImport("libc", SetLastError = true)]
     public static extern int kill(int process, int signal);
 
+    [DllImport("libc", SetLastError = true)]
+    public static extern int setsid();
+
     [DllImport("libc")]
     public static extern uint geteuid();
 

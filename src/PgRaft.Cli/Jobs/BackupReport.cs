@@ -13,7 +13,7 @@ internal sealed class BackupReport(ClusterAccess? cluster, Output output)
     public const string HasNone = "(SELECT last_backup_at IS NULL FROM pgraft.backup_plan)";
 
     // Only the primary knows when it last archived WAL. A backup counts as overdue only after an
-    // extra hour, because the inspection that starts it may come that late.
+    // extra hour, because making it takes time too.
     private const string Query = """
         SELECT repository, extract(epoch FROM every)::float8 AS every_seconds,
             extract(epoch FROM keep)::float8 AS keep_seconds, last_backup_at, restorable_from,
@@ -39,17 +39,18 @@ internal sealed class BackupReport(ClusterAccess? cluster, Output output)
         """;
 
     /// <summary>Returns the backup metrics as lines for the inspection's file. It needs a
-    /// superuser's session on the primary.</summary>
+    /// session on the primary.</summary>
     public static string FiguresOf(Session local) => string.Concat(
         from row in local.Rows(Figures)
         from figure in row!.AsObject()
         where figure.Value is not null
         select InspectionFile.LineOf($"pgraft_backup_{figure.Key}", (long)figure.Value!));
 
-    /// <summary>Returns the state of the backups, or null if they are not set up or this user may
-    /// not read the plan.</summary>
+    /// <summary>Returns the state of the backups, or null if they are not set up, this user may
+    /// not read the plan, or the worker does not run.</summary>
     public static JsonObject? Read(Session session) => session.IsTrue(
             "has_any_column_privilege(to_regclass('pgraft.backup_plan'), 'SELECT')")
+        && session.IsTrue("(SELECT worker = 'RUNNING' FROM pgraft.health)")
         && session.Rows(Query) is [{ } row]
             ? row.DeepClone().AsObject()
             : null;
@@ -124,7 +125,7 @@ internal sealed class BackupReport(ClusterAccess? cluster, Output output)
 
     private static List<(string Finding, string Advice)> Problems(JsonNode plan)
     {
-        const string Again = "Correct the cause, and run \"pgraft backup\" on the primary's host.";
+        const string Again = "Correct the cause, and run \"pgraft backup\".";
         List<(string, string)> problems = [];
         if (plan["failure"] is { } failure)
         {

@@ -1,12 +1,6 @@
-// What a server does for backups without being asked. The worker runs the program regularly to
-// inspect the host (HostNeeds.cs), so that run also keeps pgBackRest's configuration, and on the
-// primary starts a backup that is due. The schedule thus needs neither a timer nor root.
-//
-// A backup can take hours, so it gets a process of its own, and the inspection does not wait for
-// it. That process exits only with 0 or 1: a postmaster that is process 1 inherits it, and would
-// treat any other status as a crash.
-// Threading: one thread. Failure: a line in the server's log, and the next run tries again.
-using System.Diagnostics;
+// What a host does for backups besides making them: it keeps pgBackRest's configuration and the
+// metrics, saves changed settings, and tests whether it reaches the repository.
+// Threading: one thread. Failure: CommandException or IOException.
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
@@ -15,71 +9,51 @@ namespace PgRaft.Cli.Jobs;
 
 internal sealed class BackupUpkeep(LocalServer server)
 {
-    public const string BackUpTask = "back-up";
     public const string TryTask = "try-repository";
 
-    /// <summary>Updates pgBackRest's configuration, and starts a backup that is due. Returns the
-    /// figures for the metrics, which only a primary has.</summary>
-    /// <param name="mayBackUp">False for a server that is only being set up.</param>
-    public string Keep(bool mayBackUp)
+    public bool IsSetUp => PgBackRest.IsIn(Files.Read(server.AutoConf));
+
+    public bool IsArchiving() => IsSetUp && !Files.Exists($"{server.Data}/standby.signal");
+
+    /// <summary>Updates pgBackRest's configuration. Returns the figures for the metrics, which only
+    /// a primary has.</summary>
+    public string Follow()
     {
-        // Most clusters do not use pgraft's backups, and this test spares them a login.
-        if (!PgBackRest.IsIn(Files.Read(server.AutoConf)))
+        if (!IsSetUp)
         {
             return "";
         }
 
-        string figures = "";
+        using var local = HostLogin.Open(server);
+        BackupPlan.Require(server, local).Configure(server, local);
+        return local.IsTrue("pg_is_in_recovery()") ? "" : BackupReport.FiguresOf(local);
+    }
+
+    /// <summary>Configures pgBackRest on a server that has just joined.</summary>
+    public void Begin()
+    {
         try
         {
-            using var local = Session.OpenLocal(server, Session.Patient);
-            var plan = BackupPlan.Read(server, local);
-            plan?.Configure(server, local);
-            if (!mayBackUp || plan is null || local.IsTrue("pg_is_in_recovery()"))
-            {
-                return "";
-            }
-
-            figures = BackupReport.FiguresOf(local);
-            if (plan.IsDue)
-            {
-                Process.Start(
-                    Environment.ProcessPath!,
-                    [TaskSettings.Verb, "1", BackUpTask, $"data_directory={server.Data}"])
-                    .Dispose();
-            }
-
-            ServerLog.Try(() => LaterState.Keep(server, local));
+            _ = Follow();
         }
         catch (CommandException)
         {
-            // The inspection tells why the server cannot be asked.
+            // The background job tries again, and reports a failure that lasts.
         }
-
-        return figures;
     }
 
-    public ExitCode BackUp()
+    public void SaveSettings()
     {
-        new BackupRun(server).MakeIfDue();
-        return ExitCode.Done;
+        using var local = HostLogin.Open(server);
+        LaterState.Keep(BackupPlan.Require(server, local).Configure(server, local), local);
     }
 
-    /// <summary>Tests whether this host reaches the repository, and writes the answer to a file
-    /// that pgraft.try_repository() reads.</summary>
-    public ExitCode TryRepository()
-    {
-        string directory = PgBackRest.DirectoryOf(server);
-        Files.CreateDirectory(directory);
-        Files.WritePrivate($"{directory}/problem", FindProblem());
-        return ExitCode.Done;
-    }
-
-    private string FindProblem()
+    /// <summary>Returns why this host does not reach the repository, or an empty text.</summary>
+    public string TryRepository()
     {
         try
         {
-            using var local = Session.OpenLocal(server, Session.Patient);
+            using var local = HostLogin.Open(server);
             var catalog = Catalog.Read(BackupPlan.Require(server, local).Configure(server, local));
             return local.IsTrue(
                 "(SELECT system_identifier::text = $1 FROM pg_control_system())", catalog.SystemId)

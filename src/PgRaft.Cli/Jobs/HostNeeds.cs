@@ -4,7 +4,7 @@
 //
 // The running server is asked, because only it knows its environment. No library is loaded for
 // this: that would run its code in a server that is in use.
-// Threading: one thread. Failure: none; what could not be checked is a finding.
+// Threading: one thread. Failure: what could not be checked is a finding.
 using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Client;
@@ -85,21 +85,22 @@ internal sealed class HostNeeds(LocalServer server)
     private IEnumerable<HostFinding> Findings => _problems.Select(each => new HostFinding(
         each.Key.Severity, each.Key.Name, Some(each.Value), each.Key.Finding, each.Key.Advice));
 
-    /// <summary>Writes the findings into the member's directory, for the core. Returns false if
-    /// the server could not be asked.</summary>
-    /// <param name="memberDirectory">pgraft.data_dir.</param>
-    /// <param name="figures">Further lines of the file.</param>
-    public bool Record(string memberDirectory, string figures = "")
+    /// <summary>Leaves the findings for the core. It fails if the server could not be
+    /// asked.</summary>
+    public void Record(JobFiles files)
     {
         bool isAsked = TryInspect();
-        string path = $"{memberDirectory}/{InspectionFile.Name}";
-        string text = InspectionFile.TextOf(Findings) + figures;
-        if ((isAsked || _problems.Count > 0) && Files.TryRead(path) != text)
+        if (isAsked || _problems.Count > 0)
         {
-            Files.WritePrivate(path, text);
+            files.SetFindings(InspectionFile.TextOf(Findings));
         }
 
-        return isAsked;
+        if (!isAsked)
+        {
+            throw new CommandException(
+                ExitCode.Unavailable,
+                Findings.FirstOrDefault()?.Text ?? "the server did not answer");
+        }
     }
 
     /// <summary>Prints the findings, for a server that has just become part of a cluster.</summary>

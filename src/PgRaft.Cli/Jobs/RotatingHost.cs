@@ -37,11 +37,10 @@ internal sealed class RotatingHost(LocalServer host, Output output)
 
     private string AuthorityFile => $"{host.Home}/{Secrets.Authority}";
 
-    /// <summary>Carries out a request of pgraft.rotate(), which reads the answer from a
-    /// file.</summary>
+    /// <summary>Carries out a request of pgraft.rotate(), and returns the answer.</summary>
     /// <param name="request">An envelope with the secrets and the stage to reach. If it is empty,
     /// this host only reports its state.</param>
-    public ExitCode Answer(string request)
+    public string Answer(string request)
     {
         using var exclusive = Lock();
         using var key = OpenKey();
@@ -64,10 +63,7 @@ internal sealed class RotatingHost(LocalServer host, Output output)
         var state = new RotationState(
             Envelope.PublicPartOf(key), NewSecrets.IdOf(Secret), pending?.Id,
             pending?.Stage ?? RotationStage.Drafted, pending?.Witnesses ?? [], problem);
-        Files.WritePrivate(
-            $"{Directory}/answer",
-            JsonSerializer.Serialize(state, RotationJson.Default.RotationState));
-        return ExitCode.Done;
+        return JsonSerializer.Serialize(state, RotationJson.Default.RotationState);
     }
 
     /// <summary>Does the work of all stages up to that of the argument.</summary>

@@ -1,9 +1,9 @@
 // A read replica's copy of the cluster's state: rules, settings, login rules, history and keys.
 //
 // A read replica has no Raft log, and after the loss of all members nothing else could give it that
-// state. So each inspection of its host fetches the state from the primary, if it has changed. The
+// state. So a background job fetches the state from the primary, if it has changed. The
 // file's time of modification says when it was last known to be current.
-// Threading: one thread. Failure: a warning, and the older copy stays.
+// Threading: one thread. Failure: CommandException or IOException; the older copy stays.
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
@@ -19,16 +19,17 @@ internal sealed class StateCopy(LocalServer server)
     public DateTimeOffset? CurrentAt =>
         Files.Exists(Path) ? File.GetLastWriteTimeUtc(Path) : null;
 
-    /// <summary>Does nothing on a member, or while this server knows of no primary.</summary>
+    public bool IsNeeded =>
+        Journal.Read(server) is { Membership.Member.IsReplica: true, Progress.IsDone: true };
+
+    /// <summary>For a server that has just joined. A failure is only a warning.</summary>
     public void Keep(Output output)
     {
         try
         {
-            if (Journal.Read(server)
-                is { Membership.Member.IsReplica: true, Progress.IsDone: true })
+            if (IsNeeded)
             {
-                using var local = Session.OpenLocal(server, Session.Patient);
-                Fetch(local, new ClusterAccess(server, output));
+                Renew(output);
             }
         }
         catch (Exception e) when (e is CommandException or IOException)
@@ -37,17 +38,17 @@ internal sealed class StateCopy(LocalServer server)
         }
     }
 
-    private void Fetch(Session local, ClusterAccess cluster)
+    /// <summary>Does nothing while this server knows of no primary.</summary>
+    public void Renew(Output output)
     {
-        // The longer an inspection takes, the longer the worker pauses before the next. So this
-        // does not wait for a primary.
+        using var local = HostLogin.Open(server);
         if (!local.IsTrue("(SELECT takes_writes FROM pgraft.database)")
             || !local.MayCall("pgraft.get_state"))
         {
             return;
         }
 
-        using var primary = cluster.OpenPrimary();
+        using var primary = new ClusterAccess(server, output).OpenPrimary();
         primary.Execute("SET pgraft.request_timeout = '1min'");
         if (primary.Execute(
             "SELECT encode(pgraft.get_state($1::bigint), 'base64')", FindIndex(local)) is { } state)
@@ -61,12 +62,12 @@ internal sealed class StateCopy(LocalServer server)
     }
 
     // Returns the copy's index in the Raft log. For a copy that is missing or damaged it returns
-    // null, so that the state is fetched again.
+    // null, so that the state is fetched again. Only a superuser can have it read.
     private long? FindIndex(Session local)
     {
         try
         {
-            return CurrentAt is null
+            return CurrentAt is null || !HostLogin.IsSuperuser(local)
                 ? null
                 : (long?)local.Value($"({local.Schema}.pgraft_backup_info($1)).log_index", Path);
         }

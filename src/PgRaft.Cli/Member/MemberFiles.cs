@@ -38,6 +38,7 @@ internal static class MemberFiles
     public const string PgBackRest = "pgbackrest";
     public const string Rotation = "rotation";
     public const string StateCopy = "state";
+    public const string Tasks = "tasks";
     public const string Upgrade = "upgrade";
     public const string Verify = "verify";
 
@@ -68,6 +69,7 @@ internal static class MemberFiles
         (Secrets.Secret + SecretSuffix.New, FileLife.Generation),
         (Secrets.Secret + SecretSuffix.Reload, FileLife.Generation),
         (PgBackRest, FileLife.Membership),
+        (Tasks, FileLife.Membership),
         (StateCopy, FileLife.Membership),
         (LocalServer.RaftName, FileLife.Generation),
         (Journal, FileLife.Membership),

@@ -38,7 +38,7 @@ internal enum RotationStage
 /// <param name="Verifier">What PostgreSQL stores for that password.</param>
 /// <param name="OldPassword">The old password, which a server accepts until it has replayed the
 /// change.</param>
-/// <param name="OldMark">The mark of the old secret in the backup plan (BackupPlan.cs).</param>
+/// <param name="OldMark">The mark of the old secret for hosts of release 1.3 (PlanKeys.cs).</param>
 /// <param name="Authority">The new authority's certificate, or null if the authority is not
 /// replaced.</param>
 /// <param name="AuthorityKey">The new authority's private key.</param>

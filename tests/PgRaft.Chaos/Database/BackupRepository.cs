@@ -25,7 +25,8 @@ internal sealed class BackupRepository(string root)
     /// <summary>Its files of WAL. After a dash, their names have a checksum.</summary>
     public IEnumerable<string> WalFiles => Directory
         .EnumerateFiles($"{Place}/archive", "0*", SearchOption.AllDirectories)
-        .Where(file => !file.EndsWith(".tmp", StringComparison.Ordinal));
+        .Where(file => !file.EndsWith(".tmp", StringComparison.Ordinal)
+            && Path.GetExtension(file) != ".pgraft");
 
     private string Place => $"{root}/repo";
 
@@ -37,7 +38,7 @@ internal sealed class BackupRepository(string root)
         $"{TestRun.BinDirectory}/pgraft",
     ];
 
-    /// <summary>A backup is then due at each inspection of the primary, about once a minute.
+    /// <summary>A backup is then due whenever the primary looks, about once a minute.
     /// </summary>
     public async Task SetUpAsync(TestServer primary)
     {

@@ -60,6 +60,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft.get_records()'), ('pgraft.set_record(''name'', 0, ''value'')'),
 	('pgraft.change_login_rules(''load'', NULL, NULL, NULL)'), ('pgraft.get_login_rules()'),
 	('pgraft.get_login_rules_status()'), ('pgraft_add_login_rule(NULL)'), ('pgraft.inspect_host()'),
+	('pgraft.run_program(''none'', '''')'), ('pgraft.read_state()'),
 	('pgraft_commit_token()'), ('pgraft_commit_outcome(''none'')'), ('pgraft_detach()');
 \pset format unaligned
 SELECT call, test.report('SELECT ' || call) AS outcome FROM test.calls ORDER BY place;

@@ -1,9 +1,9 @@
 // pgraft backup end: takes back what "pgraft backup setup" has set, without a restart.
 //
-// The row of pgraft.backup_plan is deleted last, so the same command can continue after an
-// interruption.
-// Threading: one thread; it keeps scheduled backups away meanwhile. Failure: CommandException.
+// The plan is deleted last, so the same command can continue after an interruption.
+// Threading: one thread, on any member's host. Failure: CommandException.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Jobs;
@@ -16,19 +16,31 @@ internal sealed class BackupEnd(LocalServer server, Output output)
     /// keep all WAL until archive_mode is turned off.</summary>
     public const string NoArchive = "true # pgraft backup end";
 
+    /// <summary>This task refuses while a backup runs.</summary>
+    public const string IdleTask = "require-no-backup";
+
+    public string RequireIdle(string request)
+    {
+        new BackupRun(server).Lock().Dispose();
+        return "idle";
+    }
+
     public ExitCode Run(bool isConfirmed)
     {
-        using var local = BackupRun.OpenPrimary(server);
-        string place = BackupPlan.Require(server, local).Place.Name;
-        using var exclusive = new BackupRun(server).Lock();
+        var cluster = new ClusterAccess(server, output);
+        using var primary = cluster.OpenPrimary();
+        using var local = BackupSetup.OpenMember(cluster, primary);
+        string place =
+            (string?)BackupReport.Read(primary)?["repository"] ?? throw BackupPlan.NotSetUp();
+        BackupRun.OnPrimary(cluster, IdleTask, "", RequireIdle);
         output.Confirm($"No later commit can be restored from {place}. Continue?", isConfirmed);
         List<(string, string?)> changes =
         [
             .. ((string[])["restore_command", "pgraft.clone_command"])
-                .Where(name => PgBackRest.IsIn(BackupSetup.Setting(local, name)))
+                .Where(name => PgBackRest.IsIn(BackupSetup.Setting(primary, name)))
                 .Select(name => (name, (string?)null)),
         ];
-        string command = BackupSetup.Setting(local, "archive_command");
+        string command = BackupSetup.Setting(primary, "archive_command");
         if (PgBackRest.IsIn(command))
         {
             string own = BackupSetup.OwnPartOf(command);
@@ -41,11 +53,10 @@ internal sealed class BackupEnd(LocalServer server, Output output)
 
         if (changes is not [])
         {
-            new Config(new(server, output), output.WithoutResults()).Change([.. changes]);
+            new Config(cluster, output.WithoutResults()).Change([.. changes]);
         }
 
-        local.AllowWrites();
-        local.Execute("DELETE FROM pgraft.backup_plan");
+        PlanStore.Of(local).Delete();
         output.Result(
             new JsonObject { ["ended"] = place },
             $"Backups have ended. Those in {place} stay until you delete them.");

@@ -3,35 +3,27 @@
 // Nothing is archived until every server has shown that it reaches the repository, because an
 // archive_command that fails fills the disk. Each part looks at what is there, so the command can
 // be run again, also to change the schedule.
-// Threading: one thread; it keeps scheduled backups away meanwhile. Failure: CommandException.
+// Threading: one thread, on any member's host. Failure: CommandException.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Jobs;
-using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Commands;
 
 internal sealed class BackupSetup(LocalServer server, Output output)
 {
+    /// <summary>The task's request is the sealed plan.</summary>
+    public const string StoreTask = "store-plan";
+
     private const string Push = " archive-push %p";
     private const string Then = " && eval ";
-    private const int UsualKeepDays = 14;
-
-    // What was recorded of another repository, or by another cluster, says nothing of this one.
-    private const string Forget =
-        "DELETE FROM pgraft.backup_plan WHERE repository <> $1 OR cluster_mark <> $2";
-
-    private const string Save = """
-        INSERT INTO pgraft.backup_plan AS old
-            (repository, options, program, keep, every, cluster_mark)
-        VALUES ($1, $2, $3, $4::integer * interval '1 day', coalesce($5::interval, '1 day'), $6)
-        ON CONFLICT ((true)) DO UPDATE SET options = $2, program = $3, keep = excluded.keep,
-            every = coalesce($5::interval, old.every)
-        """;
 
     private static readonly TimeSpan StallLimit = TimeSpan.FromMinutes(2);
+
+    // If the set-up is interrupted, the schedule makes the first backup after this time.
+    private static readonly TimeSpan OwnTime = TimeSpan.FromMinutes(10);
 
     private readonly ClusterAccess _cluster = new(server, output);
 
@@ -39,31 +31,63 @@ internal sealed class BackupSetup(LocalServer server, Output output)
     /// are not set up yet.</summary>
     public ExitCode Run(RepositoryPlace? place, TimeSpan? every, TimeSpan? keep, bool isConfirmed)
     {
-        _cluster.OpenPrimary().Dispose();
-        var run = new BackupRun(server);
-        using var exclusive = run.Lock();
-        using (var local = BackupRun.OpenPrimary(server))
+        BackupPlan plan;
+        string primaryId;
+        using (var primary = _cluster.OpenPrimary())
+        using (var local = OpenMember(_cluster, primary))
         {
             RequireFit(local);
             var before = place is null
                 ? BackupPlan.Require(server, local)
                 : BackupPlan.Read(server, local);
-            var plan = new BackupPlan(
+            plan = new(
                 place ?? before!.Place, PgBackRest.Find(),
+                every is { } pause ? Duration.ToSql(pause) : before?.Every ?? BackupPlan.UsualEvery,
                 keep is { } time ? (int)Math.Ceiling(time.TotalDays)
-                    : before?.KeepDays ?? UsualKeepDays,
-                IsDue: true);
+                    : before?.KeepDays ?? BackupPlan.UsualKeepDays);
+            primaryId = Setting(primary, "pgraft.node_id");
             output.Confirm(
                 "To begin archiving, the servers restart in turn, with two switchovers. Continue?",
-                isConfirmed || IsArchiving(local));
-            CreateStanza(plan, local);
-            Store(plan, every, local);
-            RequireReach(local);
-            Archive(PgBackRest.Of(server, plan.Program), local);
+                isConfirmed || IsArchiving(primary));
+            BackupRun.OnPrimary(_cluster, StoreTask, plan.Seal(PlanKeys.In(server.Home)), Store);
+            output.Step("Repo", $"{plan.Place.Name}, for {plan.KeepDays} days");
+            RequireReach(primary);
+            Archive(PgBackRest.Of(server, plan.Program), primary);
         }
 
-        Restart();
-        return BackUp(run);
+        Restart(primaryId);
+        return BackUp(plan);
+    }
+
+    /// <summary>The work of <see cref="StoreTask"/>, on the primary's host.</summary>
+    public string Store(string request)
+    {
+        var (run, keys) = (new BackupRun(server), PlanKeys.In(server.Home));
+        var plan = BackupPlan.Open(request, keys) ?? throw new CommandException(
+            ExitCode.Refused, "the plan was not sealed with this cluster's secret");
+        using var exclusive = run.Lock();
+        using var local = run.OpenOwn();
+        CreateStanza(plan, local);
+        var store = PlanStore.Of(local);
+        store.Save(plan, keys);
+        store.Note((PlanStore.NotBefore, $"{DateTimeOffset.UtcNow + OwnTime:O}"));
+        return plan.Place.Name;
+    }
+
+    /// <summary>Opens the session in which the cluster's settings can be changed.</summary>
+    public static Session OpenMember(ClusterAccess cluster, Session primary)
+    {
+        var session = cluster.Open();
+        if (HostLogin.IsSuperuser(session))
+        {
+            return session;
+        }
+
+        session.Dispose();
+        throw new CommandException(
+            ExitCode.Refused, "this needs a superuser's login on a member that runs",
+            $"Run it on such a host, as on {primary.Server.Host}. If the superuser needs a "
+                + "password, give it in PGPASSWORD.");
     }
 
     // This reads reset_val, because PostgreSQL shows archive_command as "(disabled)" while
@@ -113,30 +137,14 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         {
             Files.Delete(trial);
         }
-
-        output.Step("Repo", $"{plan.Place.Name}, for {plan.KeepDays} days");
-    }
-
-    private void Store(BackupPlan plan, TimeSpan? every, Session local)
-    {
-        string mark = BackupPlan.MarkOf(server);
-        local.Execute("""
-            BEGIN READ WRITE; SET LOCAL synchronous_commit = on;
-            SET LOCAL log_parameter_max_length = 0; SET LOCAL log_parameter_max_length_on_error = 0
-            """);
-        local.Execute(Forget, plan.Place.Name, mark);
-        local.Execute(
-            Save, plan.Place.Name, plan.Place.Options, plan.Program, plan.KeepDays,
-            every is { } time ? Duration.ToSql(time) : null, mark);
-        local.Execute("COMMIT");
     }
 
     // Checks that every server reaches the repository. Read replicas are left out, because they
     // never archive, and may be delayed by hours.
-    private void RequireReach(Session local)
+    private void RequireReach(Session primary)
     {
-        string lsn = (string)local.Value("pg_current_wal_lsn()")!;
-        foreach (var member in _cluster.Members(local)
+        string lsn = (string)primary.Value("pg_current_wal_lsn()")!;
+        foreach (var member in _cluster.Members(primary)
             .Where(m => (string?)m!["role"] is not ("witness" or "replica")))
         {
             string? problem = Wait.Get(output, StallLimit, () =>
@@ -165,25 +173,26 @@ internal sealed class BackupSetup(LocalServer server, Output output)
     // The user's own archive_command stays, and so does its restore_command: pgraft uses that to
     // see whether a file that was refused is in the archive. pgBackRest runs first, because it
     // accepts the same file again when the user's command has failed and PostgreSQL retries.
-    private void Archive(PgBackRest tool, Session local)
+    private void Archive(PgBackRest tool, Session primary)
     {
-        string present = IsArchiving(local) || PgBackRest.IsIn(Setting(local, "archive_command"))
-            ? Setting(local, "archive_command")
+        string present = IsArchiving(primary)
+            || PgBackRest.IsIn(Setting(primary, "archive_command"))
+            ? Setting(primary, "archive_command")
             : "";
         string own = OwnPartOf(present);
         string rest = own is "" ? "" : $"{Then}'{own.Replace("'", @"'\''")}'";
         List<(string, string?)> changes =
             [("archive_command", tool.CommandOfServers + Push + rest)];
-        changes.AddRange(IsArchiving(local) ? [] : [("archive_mode", "on")]);
+        changes.AddRange(IsArchiving(primary) ? [] : [("archive_mode", "on")]);
         changes.AddRange(
-            Setting(local, "archive_timeout") == "0" ? [("archive_timeout", "1min")] : []);
+            Setting(primary, "archive_timeout") == "0" ? [("archive_timeout", "1min")] : []);
         changes.AddRange(
             rest is "" ? [("restore_command", $"{tool.CommandOfServers} archive-get %f %p")] : []);
         output.Step("Archive", rest is "" ? "WAL goes there" : "WAL goes there, and to your own");
         new Config(_cluster, output.WithoutResults()).Change([.. changes]);
     }
 
-    private void Restart()
+    private void Restart(string primaryId)
     {
         using (var local = Session.OpenLocal(server, Session.Patient))
         {
@@ -206,8 +215,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
             throw e.With(ExitCode.Unfinished, "Then run the same command again.");
         }
 
-        // The first backup is made on this host, so its server has to be the primary again.
-        string own = $"{Journal.Read(server)!.Membership.Member.NodeId}";
+        // The server that was the primary before becomes that again.
         Wait.For(output, StallLimit, () =>
         {
             using var primary = _cluster.OpenPrimary();
@@ -215,24 +223,25 @@ internal sealed class BackupSetup(LocalServer server, Output output)
                 "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE OR NOT EXISTS ("
                     + "SELECT FROM pgraft.cluster WHERE node_id = $1::integer "
                     + "AND (role = 'primary' OR (role = 'standby' AND note IS NULL))))",
-                own);
+                primaryId);
         });
-        new Orders(_cluster, quiet).Switchover(own);
+        new Orders(_cluster, quiet).Switchover(primaryId);
     }
 
-    private ExitCode BackUp(BackupRun run)
+    private ExitCode BackUp(BackupPlan plan)
     {
-        using var local = BackupRun.OpenPrimary(server);
-        var plan = BackupPlan.Require(server, local);
-        var tool = plan.Configure(server, local);
-        var catalog = local.IsTrue(BackupReport.HasNone) ? null : Catalog.Read(tool);
-        if (catalog?.Usable.Any() != true)
+        using (var primary = _cluster.OpenPrimary())
         {
-            output.Step("Backup", "the first one; clients are not held up");
-            catalog = run.MakeAndRecord(isFull: true);
+            if (primary.IsTrue(BackupReport.HasNone))
+            {
+                output.Step("Backup", "the first one; clients are not held up");
+            }
         }
 
-        using var session = BackupRun.OpenPrimary(server);
+        BackupRun.OnPrimary(
+            _cluster, BackupRun.Task, BackupRun.UnlessAny, new BackupRun(server).Make);
+        var tool = PgBackRest.Of(server, plan.Program);
+        using var session = _cluster.OpenPrimary();
         if (PgBackRest.IsIn(Setting(session, "restore_command"))
             && Setting(session, "pgraft.clone_command") is var clone
             && (clone is "" || PgBackRest.IsIn(clone)))
@@ -241,6 +250,6 @@ internal sealed class BackupSetup(LocalServer server, Output output)
                 [("pgraft.clone_command", $"{tool.CommandOfServers} --pg1-path=%p restore")]);
         }
 
-        return new BackupReport(_cluster, output).List(catalog, isOwn: true);
+        return new BackupReport(_cluster, output).List(Catalog.Read(tool), isOwn: true);
     }
 }

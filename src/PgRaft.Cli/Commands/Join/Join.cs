@@ -85,7 +85,7 @@ internal sealed partial class Join(Journal journal, SetupOptions options, Output
         int id = journal.Membership.Member.NodeId;
         var result = new Admission(join.Cluster, options.StallLimit, output).AwaitFollowing(id);
         new HostNeeds(server).Warn(output);
-        new BackupUpkeep(server).Keep(mayBackUp: false);
+        new BackupUpkeep(server).Begin();
         new StateCopy(server).Keep(output);
         result["old_data"] = join.Data.DisposeOfOld();
         output.Result(result, $"Node {id} has joined. {Admission.Outlook(result)}");

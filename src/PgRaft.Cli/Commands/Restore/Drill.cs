@@ -83,9 +83,7 @@ internal sealed class Drill(PgBackRest tool, Output output)
         try
         {
             using var primary = cluster.OpenPrimary();
-            primary.AllowWrites();
-            primary.Execute(
-                "UPDATE pgraft.backup_plan SET verified_at = now(), verify_failure = $1", failure);
+            PlanStore.Of(primary).Note(("verified_at", PlanStore.Now), ("verify_failure", failure));
         }
         catch (CommandException e)
         {

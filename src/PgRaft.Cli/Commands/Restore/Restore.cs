@@ -23,11 +23,6 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     public const string Verb = "restore";
     public const string Replaying = "Replaying";
 
-    private const string Replan = """
-        UPDATE pgraft.backup_plan SET repository = coalesce($1, repository), options = $2,
-            cluster_mark = $3, last_backup_at = NULL, failed_at = NULL, failure = NULL
-        """;
-
     private JsonObject _end = [];
 
     public override IReadOnlyList<Step> Steps =>
@@ -224,7 +219,6 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         Copy.Archive(session =>
         {
             ClusterRoles.TakeOver(session, new ClusterAccess(Server, Output).Login!);
-            session.Execute(Replan, Plan.Place, Tool.Options, BackupPlan.MarkOf(Server));
         });
     }
 
@@ -263,8 +257,8 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
                 Configuration);
         }
 
+        new RestoredPlan(Server, Tool).Prepare();
         Control.Start();
-        new BackupUpkeep(Server).Keep(mayBackUp: false);
     }
 
     // The restored data does not continue the WAL that the cluster's state has recorded, so the
@@ -273,6 +267,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     {
         Control.Start();
         Generation.Found(Kept.State);
+        new RestoredPlan(Server, Tool).Resume(Plan.Place, Options.StallLimit, Output);
     }
 
     private void Invite()

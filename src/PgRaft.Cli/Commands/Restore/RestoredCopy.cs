@@ -136,7 +136,7 @@ internal sealed class RestoredCopy(
                     + "cannot be found, restore with --accept-loss.");
         }
 
-        LaterState.Take(session, ClusterFiles);
+        LaterState.Take(session, directory, timeline, tool);
         end.Remove("segment");
         (end["backup"], end["end_lsn"]) = (recovery.Label, Wal.Format(lsn));
         Preloaded.Write(Beside);

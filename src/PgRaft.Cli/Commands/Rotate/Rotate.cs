@@ -206,7 +206,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
         {
             servers.RevokeTokens();
             using var primary = servers.OpenPrimary();
-            BackupPlan.MoveMark(primary, secrets.OldMark, secrets.Secret);
+            PlanStore.Of(primary).Reseal(PlanKeys.In(host.Home).WithFirst(secrets.Secret));
         });
         servers.Advance(RotationStage.Finished, lastId: lastId);
     }

@@ -94,7 +94,7 @@ internal sealed class RotationPlan(ClusterAccess cluster, Output output)
         TellWhatStays(primary);
         output.Confirm("Writes continue meanwhile. Continue?", isConfirmed);
         return NewSecrets.Create(
-            cluster.Login!, BackupPlan.MarkOf(cluster.Server), replacesAuthority);
+            cluster.Login!, PlanKeys.In(cluster.Server.Home).Marks[0], replacesAuthority);
     }
 
     private JsonObject Ask(JsonNode server)

@@ -1,8 +1,7 @@
 // What a standby does for an upgrade when the primary's host asks it, through pgraft.try_upgrade().
 // It tries the upgrade of its own data, which needs all that its new server will: the programs, the
 // libraries of extensions, the locales and the settings. Or it saves what the way back needs.
-// Threading: one thread, started by a backend. Failure: it is the answer, which the backend
-// reads from a file.
+// Threading: one thread, started by a backend. Failure: it is the answer.
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
@@ -15,7 +14,7 @@ internal static class HostTrial
     public const string TryTask = "try-upgrade";
     public const string SaveTask = "save-for-upgrade";
 
-    public static ExitCode Run(string task, string data, int major)
+    public static string Run(string task, string data, int major)
     {
         var server = ServerFinder.Find(data);
         string problem = "";
@@ -38,8 +37,7 @@ internal static class HostTrial
             problem = $"{failure.Message}\n{failure.Hint}\n{failure.Detail}";
         }
 
-        Files.WritePrivate($"{server.Home}/upgrade.problem", problem);
-        return ExitCode.Done;
+        return problem;
     }
 
     /// <summary>Saves the cluster's state and its servers' addresses on this host.</summary>

@@ -20,11 +20,6 @@ internal abstract class UpgradeOperation(Journal journal, SetupOptions options, 
 {
     public const string Verb = "upgrade";
 
-    private const string Replan = """
-        UPDATE pgraft.backup_plan SET cluster_mark = $1, last_backup_at = NULL,
-            restorable_from = NULL, failed_at = NULL, failure = NULL
-        """;
-
     protected UpgradeProgress Plan => Progress.Upgrade!;
 
     protected Sides Sides => new(Plan.Old, Plan.New);
@@ -214,12 +209,22 @@ internal abstract class UpgradeOperation(Journal journal, SetupOptions options, 
             return;
         }
 
-        local.Execute(Replan, BackupPlan.MarkOf(server));
+        // A standby that goes back without having followed has set its secret aside in its own
+        // directory.
+        var store = PlanStore.Of(local);
+        string[] aside = Directory.GetDirectories(server.Home, $"{MemberFiles.Old}*");
+        store.Reseal(PlanKeys.In([server.Home, Sides.OldMember, .. aside]));
         if (BackupPlan.Read(server, local) is { } backups)
         {
             backups.Configure(server, local).Run("stanza-upgrade");
+            store.Note(("restorable_from", null));
+            store.MakeDue();
             local.Value("pgraft.inspect_host()");
             Output.Step("Backups", $"continue in {backups.Place.Name}; a full one begins now");
+        }
+        else
+        {
+            Output.Step("Warning", "backups need \"pgraft backup setup --repo PLACE\" again");
         }
     }
 }

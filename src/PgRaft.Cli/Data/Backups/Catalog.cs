@@ -35,6 +35,9 @@ internal sealed record Catalog(
     // valid backups".
     private static readonly int[] Readable = [0, 2];
 
+    /// <summary>The path of the WAL archive within the repository.</summary>
+    public string Archive { get; private init; } = "";
+
     public IEnumerable<StoredBackup> Usable => Backups.Where(IsUsable);
 
     /// <summary>The WAL position at which the history leaves the timeline of the last segment. It
@@ -69,7 +72,10 @@ internal sealed record Catalog(
             timeline == highest
                 ? Wal.ParseHistory(tool.Run("repo-get", $"{archive}/{timeline:X8}.history"))
                 : [],
-            last);
+            last)
+        {
+            Archive = archive,
+        };
     }
 
     public bool IsUsable(StoredBackup backup) => backup.Origin is not null

@@ -23,10 +23,21 @@ internal sealed class ClusterFiles(string data)
     {
         Files.Delete(Directory);
         Files.CreateDirectory(Directory);
-        var all = TokenLogin.Fetch(primary);
+        bool isSuperuser = HostLogin.IsSuperuser(primary);
+        var all = isSuperuser
+            ? TokenLogin.Fetch(primary)
+            : Enrollment.Parse(primary.Bytes("pgraft.get_host_settings()::text"));
         var open = all with { Secret = "", Passfile = "", Authority = "", AuthorityKey = null };
         Files.WritePrivate(Settings, JsonSerializer.Serialize(open, SetupJson.Default.Enrollment));
-        primary.SaveState(State);
+        if (isSuperuser)
+        {
+            primary.SaveState(State);
+            return;
+        }
+
+        primary.Execute("SET pgraft.request_timeout = '10min'");
+        string state = primary.Execute("SELECT encode(pgraft.get_state(NULL::bigint), 'base64')")!;
+        Files.Write(State, Convert.FromBase64String(state), Files.OwnerOnly);
     }
 
     public void CopyTo(ClusterFiles other)

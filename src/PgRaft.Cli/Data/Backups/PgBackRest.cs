@@ -40,6 +40,9 @@ internal sealed record PgBackRest(string Program, string Directory)
         Files.Read(ConfigFile).Split([UsersOptions, OwnOptions], StringSplitOptions.None)
             is [_, var options, _] ? options : null;
 
+    /// <summary>The variables with which pgBackRest logs in to the server.</summary>
+    public string[] Login { get; init; } = [];
+
     private string ConfigFile => $"{Directory}/{FileName}";
 
     /// <param name="server">The member.</param>
@@ -76,7 +79,12 @@ internal sealed record PgBackRest(string Program, string Directory)
             + $"log-level-file=off\nstart-fast=y\n{ofHost}";
         if (Files.TryRead(ConfigFile) != text)
         {
+            // Several jobs may find the same change at once.
             Files.CreateDirectory(Directory);
+            using var exclusive = Wait.Get(
+                new(isJson: false), TimeSpan.FromMinutes(1),
+                () => FileLock.TryTake($"{Directory}/configuration.lock")
+                    ?? throw new CommandException(ExitCode.Unavailable, $"{ConfigFile} is locked"));
             Files.WritePrivate(ConfigFile, text);
         }
     }
@@ -103,6 +111,7 @@ internal sealed record PgBackRest(string Program, string Directory)
             [
                 .. Environment.GetEnvironmentVariables().Keys.Cast<string>()
                     .Where(name => name.StartsWith("PGBACKREST_", StringComparison.Ordinal)),
+                .. Login,
             ]);
         string[] lines = result.Errors.Split('\n', StringSplitOptions.TrimEntries);
 

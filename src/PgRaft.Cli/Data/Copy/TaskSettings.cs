@@ -20,6 +20,9 @@ internal sealed class TaskSettings(string[] words)
     /// <summary>The value of pgraft.data_dir.</summary>
     public string MemberDirectory => ValueOf("data_dir");
 
+    /// <summary>The name of a job or a task.</summary>
+    public string Name => ValueOf("name");
+
     public string NodeId => ValueOf("node_id");
 
     public string Postmaster => ValueOf("postmaster");

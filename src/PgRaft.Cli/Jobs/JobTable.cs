@@ -1,0 +1,79 @@
+// All that a server's host does without being asked. The worker starts the program twice a minute
+// (shim/sql/jobs.c), so the schedules need neither a timer of the system nor root.
+// Threading: see JobRunner. Failure: a job throws, and its result has the message.
+using System.Diagnostics;
+using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
+
+namespace PgRaft.Cli.Jobs;
+
+/// <param name="Name">The name in findings and metrics.</param>
+/// <param name="Every">The time from the start of one run to the next.</param>
+/// <param name="Limit">A run that takes longer is ended, and has failed.</param>
+/// <param name="IsNeeded">Whether this host has the job now. It looks only at files, which spares
+/// most servers a login.</param>
+/// <param name="Work">One run.</param>
+internal sealed record Job(
+    string Name, TimeSpan Every, TimeSpan Limit, Func<bool> IsNeeded, Action Work)
+{
+    /// <summary>The job gets a process of its own, for which nobody waits.</summary>
+    public bool IsDetached { get; init; }
+
+    /// <summary>The job pauses so many times as long as its last run took, up to an hour.</summary>
+    public int PauseTimes { get; init; }
+}
+
+internal static class JobTable
+{
+    public const string Inspection = "inspection";
+    public const string Password = "new-password";
+
+    private static readonly TimeSpan Minute = TimeSpan.FromMinutes(1);
+
+    /// <summary>A job's place in this list is its lock, so new jobs come last.</summary>
+    public static Job[] Of(LocalServer server, JobFiles files)
+    {
+        var output = new Output(isJson: false);
+        var rotation = new RotatingHost(server, output);
+        var (backups, copy) = (new BackupUpkeep(server), new StateCopy(server));
+        bool AwaitsPassword() =>
+            rotation.Pending is { Stage: RotationStage.Prepared } && server.Postmaster is not null;
+
+        return
+        [
+            new(Password, TimeSpan.Zero, 12 * Minute, AwaitsPassword,
+                () => EachSecond(10 * Minute, AwaitsPassword, rotation.FollowPassword))
+            {
+                IsDetached = true,
+            },
+            new("backup", Minute, BackupRun.Limit, backups.IsArchiving,
+                new BackupRun(server).MakeIfDue)
+            {
+                IsDetached = true,
+            },
+            new("backup-settings", Minute, 15 * Minute, backups.IsArchiving, backups.SaveSettings)
+            {
+                IsDetached = true,
+            },
+
+            // A thousand databases thus cost less than a percent of one processor.
+            new(Inspection, Minute, 30 * Minute, () => true,
+                () => new HostNeeds(server).Record(files))
+            {
+                PauseTimes = 200,
+            },
+            new("backup-plan", Minute, 2 * Minute, () => backups.IsSetUp || files.HasFigures,
+                () => files.SetFigures(backups.Follow())),
+            new("state-copy", Minute, 5 * Minute, () => copy.IsNeeded, () => copy.Renew(output)),
+        ];
+    }
+
+    private static void EachSecond(TimeSpan time, Func<bool> isNeeded, Action work)
+    {
+        for (var clock = Stopwatch.StartNew(); clock.Elapsed < time && isNeeded();)
+        {
+            work();
+            Wait.Pause(TimeSpan.FromSeconds(1));
+        }
+    }
+}
