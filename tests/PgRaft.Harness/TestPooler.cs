@@ -24,6 +24,9 @@ internal sealed class TestPooler(string root, ServerPlace place) : IAsyncDisposa
     /// <summary>Where its PgBouncer is; null = it has the usual one.</summary>
     public string? PgBouncerDirectory { get; set; }
 
+    /// <summary>Where its program pgraft is.</summary>
+    public string BinDirectory { get; set; } = TestRun.BinDirectory;
+
     public string Address => place.Address;
 
     public int Port { get; } = Ports.Next();
@@ -65,7 +68,7 @@ internal sealed class TestPooler(string root, ServerPlace place) : IAsyncDisposa
             + Environment.GetEnvironmentVariable("PATH");
         return await Command.TryRunAsServerUserInAsync(
             place, "env",
-            [$"PATH={path}", $"{TestRun.BinDirectory}/pgraft", .. arguments, "-D", Directory]);
+            [$"PATH={path}", $"{BinDirectory}/pgraft", .. arguments, "-D", Directory]);
     }
 
     /// <summary>Without timeouts, as an application that relies on the pooler.</summary>
@@ -106,7 +109,7 @@ internal sealed class TestPooler(string root, ServerPlace place) : IAsyncDisposa
             place, "sh",
             [
                 "-c", "exec setsid -f \"$0\" pooler -D \"$1\" >>\"$2\" 2>&1",
-                $"{TestRun.BinDirectory}/pgraft", Directory, LogFile,
+                $"{BinDirectory}/pgraft", Directory, LogFile,
             ]);
         await Poll.UntilAsync("the pooler runs", () => Pid != 0);
     }

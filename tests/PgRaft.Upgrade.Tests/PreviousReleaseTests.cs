@@ -50,7 +50,7 @@ public sealed class PreviousReleaseTests : ServerTest
         }
     }
 
-    private static async Task UpgradeAsync(
+    internal static async Task UpgradeAsync(
         ManagedCluster cluster, InsertLoad load, TestServer server)
     {
         await server.StopAsync();
