@@ -333,6 +333,13 @@ COMMENT ON VIEW pgraft.backup_plan IS 'where and how often backups are made, and
 
 -- Generations
 
+-- It is open to all who may use the schema, because poolers ask it, and it is no secret.
+CREATE FUNCTION pgraft.get_generation() RETURNS text
+	AS 'MODULE_PATHNAME', 'pgraft_get_generation' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_generation() IS
+	'the identity that a recovery, a restore or a major upgrade gives the cluster';
+GRANT EXECUTE ON FUNCTION pgraft.get_generation() TO PUBLIC;
+
 -- Poolers
 
 -- Before PostgreSQL 18 a role can give itself a verifier of any size, which would hold up every pooler.

@@ -482,7 +482,8 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_LOGIN_RULES_STATUS = 63,
 	PGRAFT_REQ_READ_INSPECTION = 64,
 	PGRAFT_REQ_RECORDS = 65,
-	PGRAFT_REQ_SET_RECORD = 66
+	PGRAFT_REQ_SET_RECORD = 66,
+	PGRAFT_REQ_GENERATION = 67
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

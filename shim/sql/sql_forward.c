@@ -162,6 +162,7 @@ FUNCTION(pgraft_transfer_leadership, TRANSFER_LEADERSHIP, WRITES, "transfer lead
 FUNCTION(pgraft_get_nodes, GET_NODES, READS, "get the nodes", ROWS(PGRAFT_NODE_COLUMNS))
 FUNCTION(pgraft_get_endpoint_status, ENDPOINT_STATUS, READS, "get the endpoint's status", ROWS(6))
 FUNCTION(pgraft_get_leadership_changes, HISTORY, READS, "get the leadership changes", ROWS(5))
+FUNCTION(pgraft_get_generation, GENERATION, READS, "get the generation", RETURNS(NULLABLE_TEXT))
 FUNCTION(pgraft_test, TEST, READS, "run the self-test", RETURNS(BOOL))
 
 /* The managed database.  pgraft_get_failover() is as release 1.1 declared it, without the last columns. */

@@ -109,6 +109,11 @@ public interface IRaftNode : IAsyncDisposable
     /// <summary>How many recoveries and restores have led to this node's cluster.</summary>
     long Generation { get; }
 
+    /// <summary>That number and the founding's id, as in "1-09c4e2f07a55b3d1". Two recoveries of
+    /// one cluster may have the same number, but not the same founding. Null = this node belongs to
+    /// no cluster.</summary>
+    string? GenerationId { get; }
+
     /// <summary>The generation that this node has met since its start, at the address of a member
     /// or of a watched read replica; null = none.</summary>
     NewerGeneration? ReplacedBy { get; }

@@ -7,6 +7,7 @@ namespace PgRaft.Cli.Tests;
 public sealed class GenerationTests : ProgramTest
 {
     private const string Recovered = "the cluster was recovered without these members";
+    private const string Generation = "SELECT pgraft.get_generation()";
 
     [Fact]
     public async Task An_old_majority_takes_no_writes_and_both_sides_say_why()
@@ -14,6 +15,7 @@ public sealed class GenerationTests : ProgramTest
         var (first, invitation) = await NewClusterAsync();
         var (second, third) = (await JoinAsync(invitation), await JoinAsync(invitation));
         await first.AwaitHealthyAsync();
+        string before = await first.SqlAsync(Generation);
         await third.PgCtlAsync("stop");
         await first.SqlAsync("INSERT INTO t VALUES (2)");
         await first.CrashAsync();
@@ -44,11 +46,19 @@ public sealed class GenerationTests : ProgramTest
         await third.PgCtlAsync("start");
         await third.AwaitAsync(6, "node 3 takes writes", "status");
         var again = await third.JsonAsync("recover");
-        await first.ExpectAsync(0, "has joined", ByRewind(first, again));
+        await first.ExpectAsync(0, "Node 1 has joined", ByRewind(first, again));
         await second.AwaitAsync(6, "not among them", "status");
-        await second.ExpectAsync(0, "has joined", second.Join(again));
+        await second.ExpectAsync(3, "this host was left behind", "switchover");
+        await second.ExpectAsync(0, "this host was left behind", "before-stop");
+        await second.CrashAsync();
+        await second.ExpectAsync(3, "this host was left behind", "reinit");
+        await second.ExpectAsync(0, "Node 2 has joined", second.Join(again));
         await third.AwaitHealthyAsync();
         Assert.Equal("1", await first.SqlAsync("SELECT sum(i) FROM t"));
+        Assert.Matches("^0-[0-9a-f]{16}$", before);
+        Assert.StartsWith("1-", await third.SqlAsync(Generation));
+        Assert.Equal(
+            await third.SqlAsync(Generation), $"{(await first.JsonAsync("status"))["generation"]}");
         Assert.Empty(first.OldData);
         Assert.Single(second.OldData);
     }
@@ -72,6 +82,7 @@ public sealed class GenerationTests : ProgramTest
 
     private async Task LoseTheFirstSiteAsync(Func<Site, string[], Task> run)
     {
+        const string Shared = $"{Generation}, value FROM pgraft.get_records('node_ids')";
         var (first, invitation) = await NewClusterAsync();
         await first.ExpectAsync(0, "", "config", "set", "work_mem=7MB");
         var (replica, other) = (await NewSiteAsync(), await NewSiteAsync());
@@ -81,6 +92,10 @@ public sealed class GenerationTests : ProgramTest
         await first.SqlAsync("SELECT pgraft_kv_put('site', 'one')");
         Assert.Equal("t", await replica.SqlAsync("SELECT pgraft.inspect_host()"));
         await replica.ExpectAsync(3, "has a majority", "recover");
+        await Poll.UntilAsync(
+            "it has the generation and the records",
+            async () => await replica.SqlAsync(Shared) == await first.SqlAsync(Shared),
+            same => same);
         await other.PgCtlAsync("stop");
         await first.SqlAsync("INSERT INTO t VALUES (2)");
         await Poll.UntilAsync(
@@ -101,7 +116,7 @@ public sealed class GenerationTests : ProgramTest
         Assert.NotEqual("", await first.TrySqlAsync("INSERT INTO t VALUES (1000)"));
 
         var again = await replica.JsonAsync("recover");
-        await other.ExpectAsync(0, "has joined", ByRewind(other, again));
+        await other.ExpectAsync(0, "Node 3 has joined", ByRewind(other, again));
         await run(first, ByRewind(first, again));
         await replica.AwaitHealthyAsync();
         Assert.Equal("3", await replica.SqlAsync("SELECT count(*) FROM pgraft.cluster"));

@@ -142,6 +142,25 @@ public sealed class MajorUpgradeTests : PoolerTest
         Assert.Equal("1 2", await first.SqlAsync(Rows));
     }
 
+    [Theory(Explicit = true)]
+    [Trait("Category", "long")]
+    [InlineData("Retiring")]
+    [InlineData("Inviting")]
+    public async Task An_upgrade_that_was_cut_gives_way_to_a_standby_that_has_gone_back(string step)
+    {
+        var (first, second) = (await NewHostAsync(), await NewHostAsync());
+        await StartAsync(first, second);
+        await first.CutAsync($"setup.json{step}", NewMajor.Upgrade);
+        await (step == "Inviting" ? first.CrashAsync() : Task.CompletedTask);
+        var invitation = await second.JsonAsync("upgrade", "--back");
+        await second.SqlAsync("INSERT INTO t VALUES (2)");
+
+        await first.ExpectAsync(3, "would be a second primary", NewMajor.Upgrade);
+
+        await first.ExpectAsync(0, "Node 1 has joined", NewMajor.Follow(invitation));
+        Assert.Equal("1 2", await first.SqlAsync(Rows));
+    }
+
     [Fact(Explicit = true)]
     [Trait("Category", "long")]
     public async Task Each_command_continues_after_a_power_failure_at_each_change()

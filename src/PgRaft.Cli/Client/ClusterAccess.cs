@@ -1,5 +1,8 @@
 // Finds a member to talk to: the local server if it hears a leader, or else the first other member
 // that does.
+//
+// A host that a recovery has left behind still has the password of the new generation. So every
+// answer of another server is compared with this host's generation, before any command acts on it.
 // Threading: one caller; other members are asked at the same time. Failure: CommandException with
 // the reason of each server.
 using System.Text.Json;
@@ -20,6 +23,8 @@ internal sealed record Answer(Session? Session, JsonObject? Database, string? Pr
 {
     /// <summary>A read replica takes no orders, so a member is asked as well.</summary>
     public bool IsOfReplica { get; init; }
+
+    public GenerationId? Generation { get; init; }
 
     public bool IsInformed =>
         !IsOfReplica && Database is not null && (string?)Database["state"] != "unknown";
@@ -51,6 +56,17 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     /// asked, or null if there was none.</summary>
     public Activity? Activity { get; private set; }
 
+    /// <summary>Whether the best answer of the last question came from a generation that has
+    /// replaced this host's.</summary>
+    public bool IsLeftBehind { get; private set; }
+
+    /// <summary>Whether such an answer is accepted, by a command that only changes this host.
+    /// </summary>
+    public bool MayBeLeftBehind { get; init; }
+
+    /// <summary>The text of the worker's file "servers".</summary>
+    public string ServerList => Files.Read($"{server.RaftDirectory}/servers");
+
     /// <summary>Parses the file "servers", which the worker writes (ServerListFile.cs).</summary>
     public static Dictionary<int, Endpoint> ParseServerList(string text)
     {
@@ -77,16 +93,21 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
                 () => Ask($"{member}", () => Login.Open(member, Session.Brief)),
                 TaskCreationOptions.LongRunning)),
         ];
+        var own = pending is [] || Contacts is not null
+            ? null
+            : answers[0].Generation ?? GenerationId.InServerList(ServerList);
         while (pending.Count > 0 && !answers.Any(a => a.IsInformed))
         {
             int done = Task.WaitAny([.. pending]);
-            answers.Add(pending[done].Result);
+            answers.Add(UnlessOlder(pending[done].Result, own));
             pending.RemoveAt(done);
         }
 
         pending.ForEach(late => late.ContinueWith(task => task.Result.Session?.Dispose()));
         answers = [.. answers.OrderBy(a => !a.IsInformed).ThenBy(a => a.Session is null)];
         answers[1..].ForEach(other => other.Session?.Dispose());
+        IsLeftBehind = own is not null && answers[0].Generation is { } theirs && theirs != own
+            && !IsReplicaOf(answers[0].Session!);
         return answers;
     }
 
@@ -96,6 +117,16 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         var session = answers[0].Session ?? throw new CommandException(
             ExitCode.Unavailable, "no member of a cluster answers",
             detail: string.Join('\n', answers.Select(a => a.Problem)));
+        if (IsLeftBehind && !MayBeLeftBehind)
+        {
+            session.Dispose();
+            throw new CommandException(
+                ExitCode.Refused,
+                $"this host was left behind: the cluster has begun again at {session.Server}",
+                "Run this on a host of that cluster. \"pgraft join\" with --replace brings this "
+                    + "host back, and \"pgraft remove --here\" cleans it up.");
+        }
+
         session.Seconds = Session.Patient;
         return session;
     }
@@ -143,15 +174,25 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     }
 
     /// <summary>The servers' addresses, as this host's worker last knew them.</summary>
-    public Dictionary<int, Endpoint> SavedServers() =>
-        ParseServerList(Files.Read($"{server.RaftDirectory}/servers"));
+    public Dictionary<int, Endpoint> SavedServers() => ParseServerList(ServerList);
 
     /// <summary>The same for the read replicas.</summary>
     public Dictionary<int, Endpoint> SavedReplicas() => ParseServerList(string.Join(
         '\n',
-        Files.Read($"{server.RaftDirectory}/servers").Split('\n')
+        ServerList.Split('\n')
             .Where(line => line.StartsWith(ServerListFile.ReplicaMark, StringComparison.Ordinal))
             .Select(line => string.Join(' ', line.Split(' ').Skip(1).Take(2)))));
+
+    private static Answer UnlessOlder(Answer answer, GenerationId? own)
+    {
+        if (answer.Generation?.Number < own?.Number)
+        {
+            answer.Session!.Dispose();
+            return new(null, null, $"{answer.Session.Server}: it is of an earlier generation");
+        }
+
+        return answer;
+    }
 
     private static Answer Ask(string name, Func<Session> open)
     {
@@ -161,6 +202,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
             session = open();
             return new(session, session.Row(DatabaseQuery), null)
             {
+                Generation = GenerationId.Ask(session),
                 IsOfReplica = session.IsTrue(
                     "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0"),
             };
@@ -198,6 +240,12 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
             }
         }
     }
+
+    // A recovery on a member keeps the read replicas, also one that was down meanwhile.
+    private bool IsReplicaOf(Session other) =>
+        Journal.Read(server)?.Membership.Member is { IsReplica: true } own && other.IsTrue(
+            "$1::integer IN (SELECT node_id FROM pgraft.cluster WHERE role = 'replica')",
+            own.NodeId);
 
     private Answer AskLocal()
     {

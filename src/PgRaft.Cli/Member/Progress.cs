@@ -62,6 +62,10 @@ internal sealed record Progress
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsRewind { get; init; }
 
+    /// <summary>In a recovery on a read replica: the other servers of the old generation.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public Dictionary<int, Endpoint>? OldServers { get; init; }
+
     /// <summary>Only a restore has this.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public RestoreProgress? Restore { get; init; }

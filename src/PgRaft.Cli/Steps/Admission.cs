@@ -70,11 +70,20 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
     public static bool TryLock(Session session, int number) =>
         session.IsTrue($"pg_try_advisory_lock({LockSpace}, $1::integer)", number);
 
-    /// <summary>No other host gets this node id while the session lasts.</summary>
-    public static int ReserveNodeId(Session primary, int preferred)
+    /// <summary>Returns the node id for a host that joins. While a member runs release 1.3, only
+    /// the lock keeps other hosts from it, for as long as the session lasts.</summary>
+    public static int ReserveNodeId(Session primary, LocalMember member)
     {
-        int id = preferred > 0
-            ? preferred
+        var host = member.Port == 0 ? new(member.Address, member.RaftPort) : member.Server;
+        if (NodeIds.Reserve(primary, host, number => TryLock(primary, number)) is { } own)
+        {
+            // Only a session of this host's interrupted join can have the lock.
+            _ = TryLock(primary, own);
+            return own;
+        }
+
+        int id = member.NodeId > 0
+            ? member.NodeId
             : (int)primary.Value("(SELECT max(node_id) + 1 FROM pgraft.cluster)")!;
         while (!TryLock(primary, id)
             || primary.IsTrue("$1::integer IN (SELECT node_id FROM pgraft.cluster)", id))

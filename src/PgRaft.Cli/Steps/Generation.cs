@@ -50,6 +50,11 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
     public void RemoveOthers(Session primary)
     {
         primary.Execute("SET pgraft.request_timeout = '30s'");
+        Wait.For(output, stallLimit, () =>
+        {
+            NodeIds.Remember(primary);
+            return null;
+        });
         foreach (var row in Wait.Get(output, stallLimit, () => primary.Rows("""
             SELECT node_id FROM pgraft.cluster
             WHERE node_id <> current_setting('pgraft.node_id')::integer

@@ -49,7 +49,7 @@ internal abstract class NewMember(Journal journal, SetupOptions options, Output 
             return;
         }
 
-        int id = Admission.ReserveNodeId(Primary, Membership.Member.NodeId);
+        int id = Admission.ReserveNodeId(Primary, Membership.Member);
         var member = Membership.Member = Membership.Member with { NodeId = id };
         Journal.Enter(Starting);
         MemberControl.Stop();
@@ -69,7 +69,7 @@ internal abstract class NewMember(Journal journal, SetupOptions options, Output 
         {
             // Another host may have taken the node id since an interruption.
             int id = Membership.Member.NodeId;
-            if (Admission.ReserveNodeId(Primary, id) != id)
+            if (Admission.ReserveNodeId(Primary, Membership.Member) != id)
             {
                 Start();
                 Journal.Enter(Adding);

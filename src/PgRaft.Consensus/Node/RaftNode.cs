@@ -69,6 +69,11 @@ public sealed partial class RaftNode : IRaftNode
     public long Generation => _parts?.Member.Generations.Own ?? 0;
 
     /// <inheritdoc/>
+    public string? GenerationId => _parts?.Member.Membership.ClusterIncarnation is { } id and not 0
+        ? FormattableString.Invariant($"{Generation}-{id:x16}")
+        : null;
+
+    /// <inheritdoc/>
     public NewerGeneration? ReplacedBy => _parts?.Member.Generations.Newer;
 
     /// <inheritdoc/>

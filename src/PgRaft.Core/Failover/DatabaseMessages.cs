@@ -303,6 +303,9 @@ public sealed record DatabaseAnswer
 
     /// <summary>See <see cref="DatabaseReport.ReplacedBy"/>; any member may have told it.</summary>
     public NewerGeneration? ReplacedBy { get; init; }
+
+    /// <summary>The identity of the leader's generation; null = it runs release 1.3.</summary>
+    public string? GenerationId { get; init; }
 }
 
 /// <summary>The token by which a primary recognizes a member's WAL receiver; with 0 it goes by the

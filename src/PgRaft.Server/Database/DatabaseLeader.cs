@@ -290,6 +290,7 @@ internal sealed class DatabaseLeader(
             Members = RowsOf(leader, cluster),
             Replicas = MemberRows.OfReplicas(leader, cluster.State, NowMs),
             Status = StatusOf(leader, cluster),
+            GenerationId = node.GenerationId,
         };
 
     private DatabaseStatus StatusOf(LeaderState leader, ClusterView cluster)

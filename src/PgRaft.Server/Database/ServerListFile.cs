@@ -21,6 +21,9 @@ internal sealed class ServerListFile(string directory, ILogger logger)
     /// <summary>Begins the line of a read replica, which release 1.2 ignores.</summary>
     public const string ReplicaMark = "replica ";
 
+    /// <summary>Begins the line with the identity of those servers' generation.</summary>
+    public const string GenerationMark = "generation ";
+
     private const int RetryMs = 60_000;
 
     private readonly RepeatedError _error = new(logger);
@@ -52,6 +55,7 @@ internal sealed class ServerListFile(string directory, ILogger logger)
     {
         if (Written.IsCompleted && nowMs >= _retryMs && answer.Members is [_, ..]
             && (HasNews(answer.Members, _written.Members ?? [])
+                || answer.GenerationId != _written.GenerationId
                 || HasNews(answer.Replicas ?? [], _written.Replicas ?? [])))
         {
             Written = WriteAsync(answer, nowMs);
@@ -108,6 +112,7 @@ internal sealed class ServerListFile(string directory, ILogger logger)
                 answer.Members!.Select(row => LineOf($"{row.NodeId} ", row, "", before)).Concat(
                     (answer.Replicas ?? []).Select(row => LineOf(
                         $"{ReplicaMark}{row.NodeId} ", row, $" {row.RaftPort}", before))));
+            text += answer.GenerationId is { } id ? $"{GenerationMark}{id}\n" : "";
             if (text != before)
             {
                 DurableFile.Write(_path, Encoding.UTF8.GetBytes(text));

@@ -63,4 +63,5 @@ internal enum RequestCode
     ReadInspection = 64,
     Records = 65,
     SetRecord = 66,
+    Generation = 67,
 }

@@ -142,6 +142,15 @@ internal sealed class DatabaseRequests(
         return ValueTask.CompletedTask;
     }
 
+    /// <summary>A member needs no leader for this. A read replica has it from one.</summary>
+    public ValueTask GetGenerationAsync(RequestContext context, ResponseBuilder response)
+    {
+        context.Arguments(0).End();
+        response.Rows(1).Text(
+            leader.IsReplica ? member()?.View?.LastAnswer.GenerationId : node.GenerationId);
+        return ValueTask.CompletedTask;
+    }
+
     public ValueTask GetZonesAsync(RequestContext context, ResponseBuilder response)
     {
         context.Arguments(0).End();

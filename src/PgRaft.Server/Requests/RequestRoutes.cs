@@ -80,6 +80,7 @@ internal sealed record RequestRoutes(
         [RequestCode.FailoverHistory] = new(h => h.Database.GetHistoryAsync),
         [RequestCode.WhyNeeded] = new(h => h.Database.GetWhyNeededAsync, Forwardable),
         [RequestCode.Zones] = new(h => h.Database.GetZonesAsync),
+        [RequestCode.Generation] = new(h => h.Database.GetGenerationAsync),
         [RequestCode.SetConfig] = new(h => h.Settings.SetAsync, Write | Forwardable),
         [RequestCode.Config] = new(h => h.Settings.GetAsync, Forwardable),
         [RequestCode.ConfigStatus] = new(h => h.Settings.GetStatusAsync, Forwardable),

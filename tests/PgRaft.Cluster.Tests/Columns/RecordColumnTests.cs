@@ -16,6 +16,7 @@ public sealed class RecordColumnTests : ServerTest
 
     [Fact]
     [ValuesOf("pgraft.get_records", "name", "value", "revision", "changed_at")]
+    [ValuesOf("pgraft.get_generation")]
     public async Task A_standby_sets_a_record_that_all_read_and_no_log_entry_shows()
     {
         var cluster = await ManagedCluster.StartAsync();
@@ -45,8 +46,11 @@ public sealed class RecordColumnTests : ServerTest
                 () => third.RowsAsync($"SELECT pgraft.set_record({arguments})"))).SqlState);
         }
 
+        var generation = await first.RowsAsync("SELECT pgraft.get_generation()");
+        Assert.Matches("^0-[0-9a-f]{16}$", generation[0]);
         await second.KillAsync();
         await first.KillAsync();
+        Assert.Equal(generation, await third.RowsAsync("SELECT pgraft.get_generation()"));
         Assert.Equal(expected, await third.RowsAsync($"{Read}('t/')"));
     }
 }

@@ -40,6 +40,8 @@ internal sealed class LossyNode(IRaftNode inner) : IRaftNode
 
     public long Generation => inner.Generation;
 
+    public string? GenerationId => inner.GenerationId;
+
     public NewerGeneration? ReplacedBy => inner.ReplacedBy;
 
     public void WatchForRecovery(IReadOnlyCollection<MemberAddress> replicas) =>

@@ -64,6 +64,18 @@ public sealed class ServerListFileTests : IDisposable
         Assert.Equal([new(4, "::1", 7002)], restarted.Replicas);
     }
 
+    [Fact]
+    public async Task A_new_generation_of_the_same_servers_is_written()
+    {
+        var list = new ServerListFile(_directory, NullLogger.Instance);
+        foreach (string id in (string[])["0-0000000000000001", "1-09c4e2f07a55b3d1"])
+        {
+            list.Update(Of(Row(1, "db1:5432")) with { GenerationId = id }, 0);
+            await list.Written;
+            Assert.Equal($"1 db1:5432\ngeneration {id}\n", File.ReadAllText(FilePath));
+        }
+    }
+
     private static DatabaseAnswer Of(params DatabaseRow[] members) => new() { Members = members };
 
     private static DatabaseRow Row(int nodeId, string? address) =>

@@ -127,6 +127,8 @@ internal sealed class FakeNode : IRaftNode
 
     public long Generation => 0;
 
+    public string? GenerationId => null;
+
     public NewerGeneration? ReplacedBy => null;
 
     public void WatchForRecovery(IReadOnlyCollection<MemberAddress> replicas)

@@ -57,7 +57,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft.get_coded_cluster()'), ('pgraft.get_coded_database()'), ('pgraft.get_coded_restart()'),
 	('pgraft.get_coded_findings()'), ('pgraft.find_node(''2'')'),
 	('pgraft.hold_restart(true, true)'),
-	('pgraft.get_records()'), ('pgraft.set_record(''name'', 0, ''value'')'),
+	('pgraft.get_records()'), ('pgraft.set_record(''name'', 0, ''value'')'), ('pgraft.get_generation()'),
 	('pgraft.change_login_rules(''load'', NULL, NULL, NULL)'), ('pgraft.get_login_rules()'),
 	('pgraft.get_login_rules_status()'), ('pgraft_add_login_rule(NULL)'), ('pgraft.inspect_host()'),
 	('pgraft.run_program(''none'', '''')'), ('pgraft.read_state()'),

@@ -59,7 +59,7 @@ internal sealed partial class Join
         if (!Admission.IsListedReplica(Primary, member))
         {
             member = Membership.Member =
-                member with { NodeId = Admission.ReserveNodeId(Primary, member.NodeId) };
+                member with { NodeId = Admission.ReserveNodeId(Primary, member) };
             Journal.Save();
             Primary.Value($"{Primary.Schema}.pgraft_add_replica($1::integer)", member.NodeId);
         }

@@ -93,7 +93,7 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         options, options.Address ?? Network.AddressTowards(contact), 0);
         Secrets.Check(member, enrollment);
         JoinPlan.RequireNewPlace(primary, member);
-        member = member with { NodeId = Admission.ReserveNodeId(primary, 0) };
+        member = member with { NodeId = Admission.ReserveNodeId(primary, member) };
         Files.Delete($"{witness.Home}/{Secrets.Certificate}");
         new Secrets(witness).Take(enrollment, member);
         string[] shared =

@@ -37,14 +37,17 @@ internal sealed class Promotion(Journal journal, SetupOptions options, Output ou
             "It gets one only from a cluster of release 1.3 whose extension is updated. Use "
                 + "another read replica, or \"pgraft restore\".");
 
-    public static Journal Begin(Journal earlier, Output output)
+    public static Journal Begin(Journal earlier, Dictionary<int, Endpoint> others, Output output)
     {
         var (server, membership, _) = earlier;
         membership.Launch = Launch.Of(server);
         new ServerControl(server, Installation.Find(server, membership.Major), membership.Launch)
             .RequireRights();
         output.Step("Server", "restarts as a member");
-        var journal = earlier with { Progress = new() { Verb = Verb, WasRunning = true } };
+        var journal = earlier with
+        {
+            Progress = new() { Verb = Verb, WasRunning = true, OldServers = others },
+        };
         journal.Save();
         return journal;
     }

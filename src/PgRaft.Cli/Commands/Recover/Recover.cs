@@ -4,6 +4,7 @@
 // Their WAL is compared here. If the command is cut after that call, it continues with the
 // promotion. A read replica has no such log, and first becomes a member (Promotion.cs).
 // Threading: one thread. Failure: CommandException.
+using System.Diagnostics;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
@@ -35,12 +36,16 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
 
     private static readonly TimeSpan ReplayRest = TimeSpan.FromSeconds(1);
 
+    // Poolers and read replicas notice the loss of the primary within this time.
+    private static readonly TimeSpan EvidenceLimit = TimeSpan.FromSeconds(10);
+
     public ExitCode Run(SetupOptions options)
     {
         using var turn = OperationTable.Recovery.Begin(cluster.Server, output, options);
         var journal = Journal.Require(cluster.Server, "backup-and-recovery.md");
         var membership = journal.Membership;
         JsonObject own = [];
+        var others = journal.Progress.IsDone ? [] : journal.Progress.OldServers ?? [];
         if (journal.Progress is not { Verb: Promotion.Verb, IsDone: false })
         {
             using var local = Session.OpenLocal(cluster.Server, Session.Patient);
@@ -49,19 +54,27 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
             if (membership.Member.IsReplica)
             {
                 var state = Promotion.RequireState(cluster.Server);
-                RequireBest(local, own);
+                others = RequireBest(local, own);
                 output.Step(
                     "State", $"rules, settings and stored keys as of {TextTable.Time(state)}");
                 Confirm(own, options.IsConfirmed);
-                journal = Promotion.Begin(journal, output);
+                journal = Promotion.Begin(journal, others, output);
             }
             else if (!local.IsTrue(IsAlone))
             {
-                RequireBest(local, own);
+                others = RequireBest(local, own);
                 output.Step("State", "settings and stored keys as far as this member knows them");
                 Confirm(own, options.IsConfirmed);
                 Wait.WhileRefused(output, () => !local.IsTrue(HasMajority), () => local.Value(
                     $"{local.Schema}.pgraft_recover_cluster($1)", membership.Cluster));
+            }
+        }
+        else if (!IsPrimary())
+        {
+            // The cluster may have returned, or been recovered elsewhere, since the interruption.
+            foreach (var (id, address) in others)
+            {
+                RequireNoCluster(id, address);
             }
         }
 
@@ -74,7 +87,13 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         Wait.For(output, options.StallLimit, () =>
         {
             using var local = Session.OpenLocal(cluster.Server, Session.Patient);
-            return Generation.WhyNotPrimary(local);
+            string? reason = Generation.WhyNotPrimary(local);
+            if (reason is null)
+            {
+                NodeIds.Remember(local, others);
+            }
+
+            return reason;
         });
         output.Step("Cluster", $"{membership.Cluster} runs with this server alone");
         output.Step(
@@ -116,7 +135,8 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         return position;
     }
 
-    private void RequireBest(Session local, JsonObject own)
+    // Returns the other servers.
+    private Dictionary<int, Endpoint> RequireBest(Session local, JsonObject own)
     {
         if ((bool)own["has_majority"]!)
         {
@@ -128,20 +148,11 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         var replicas = cluster.SavedReplicas();
         var members = cluster.SavedServers().Where(server => (bool)own["is_replica"]!
             || local.IsTrue("$1::integer IN (SELECT node_id FROM pgraft.nodes)", server.Key));
-        foreach (var (id, address) in
-            members.Concat(replicas).Where(server => server.Key != (int)own["node_id"]!))
+        var others = members.UnionBy(replicas, server => server.Key)
+            .Where(server => server.Key != (int)own["node_id"]!).ToDictionary();
+        foreach (var (id, address) in others)
         {
-            var other = TryAsk(address);
-            output.Step("Asked", $"node {id} at {address}: "
-                + (other is null ? "no answer" : $"WAL until {other["lsn"]}"));
-            if (other is not null && (bool)other["has_majority"]!)
-            {
-                throw new CommandException(
-                    ExitCode.Refused, $"the server at {address} has a majority",
-                    $"See \"pgraft status\" on {address.Host}. If the cluster was recovered there, "
-                        + "have this server join it.");
-            }
-
+            var other = RequireNoCluster(id, address);
             if (other is not null && Rank(other).CompareTo(Rank(own)) > 0)
             {
                 throw new CommandException(
@@ -151,12 +162,63 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
             }
         }
 
+        RequireNoPrimary(local);
         if (local.IsTrue("current_setting('pgraft.failover_priority') = '0'"))
         {
             throw new CommandException(
                 ExitCode.Refused,
                 "this server is never promoted, because its pgraft.failover_priority is 0",
                 "Set that to 1 on this host, reload the server, and run the command again.");
+        }
+
+        return others;
+    }
+
+    private bool IsPrimary()
+    {
+        try
+        {
+            using var local = Session.OpenLocal(cluster.Server, Session.Brief);
+            return !local.IsTrue("pg_is_in_recovery()");
+        }
+        catch (CommandException e) when (e.Code == ExitCode.Unavailable)
+        {
+            return false;
+        }
+    }
+
+    // Returns that server's position, or null if it does not answer.
+    private JsonObject? RequireNoCluster(int id, Endpoint address)
+    {
+        var other = TryAsk(address);
+        output.Step("Asked", $"node {id} at {address}: "
+            + (other is null ? "no answer" : $"WAL until {other["lsn"]}"));
+        if (other is not null && (bool)other["has_majority"]!)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"the server at {address} has a majority",
+                $"See \"pgraft status\" on {address.Host}. If the cluster was recovered there, "
+                    + "have this server join it.");
+        }
+
+        return other;
+    }
+
+    private void RequireNoPrimary(Session server)
+    {
+        var clock = Stopwatch.StartNew();
+        while (LivingPrimary.SeenFrom(server) is { } evidence)
+        {
+            if (clock.Elapsed > EvidenceLimit)
+            {
+                throw new CommandException(
+                    ExitCode.Refused, $"the cluster still works: {evidence}",
+                    "A recovery would make a second primary. Repair this host's network. If the "
+                        + "others are to be given up, stop their servers first.");
+            }
+
+            output.Progress("Waiting", evidence);
+            Wait.Pause(ReplayRest);
         }
     }
 
@@ -165,7 +227,13 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         try
         {
             using var session = cluster.Login!.Open(server, Session.Brief);
-            return PositionOf(session);
+            var position = PositionOf(session);
+            if (!(bool)position["has_majority"]!)
+            {
+                RequireNoPrimary(session);
+            }
+
+            return position;
         }
         catch (CommandException e) when (e.Code is ExitCode.Unavailable or ExitCode.Unfinished)
         {

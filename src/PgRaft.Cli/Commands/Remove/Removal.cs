@@ -51,8 +51,9 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         var launch = server.Postmaster is null ? done.Membership.Launch : Launch.Of(server);
         new ServerControl(server, Installation.Find(server, done.Membership.Major), launch)
             .RequireRights();
-        using var primary = new ClusterAccess(server, output).OpenPrimary();
-        bool isListed = Admission.HasJoined(primary, done);
+        var cluster = new ClusterAccess(server, output) { MayBeLeftBehind = true };
+        using var primary = cluster.OpenPrimary();
+        bool isListed = !cluster.IsLeftBehind && Admission.HasJoined(primary, done);
         bool isLast = isListed && primary.IsTrue("(SELECT count(*) = 1 FROM pgraft.cluster)");
         if (isLast && PgBackRest.IsIn(Files.Read(server.AutoConf)))
         {

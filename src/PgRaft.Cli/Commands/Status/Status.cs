@@ -48,6 +48,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         };
         RestoreReason.Apply(status, cluster.Server);
         (status["members"], status["poolers"]) = (new JsonArray(), new JsonArray());
+        (status["generation"], status["living_primary"]) = (answers[0].Generation?.Text, null);
         using var session = answers[0].Session;
         bool isRemoved = false;
         try
@@ -60,6 +61,8 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 // Without a leader, the views would wait for an election, so the timeout is short.
                 session.Execute(
                     $"SET pgraft.request_timeout = {(answers[0].IsInformed ? 1000 : 100)}");
+                status["living_primary"] =
+                    answers[0].IsInformed ? null : LivingPrimary.SeenFrom(session);
                 status["rules"] = session.Row("""
                     SELECT mode, standbys_in_force,
                         extract(epoch FROM failover_after)::float8 AS failover_after_seconds
@@ -92,7 +95,8 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         {
             var journal = Journal.Read(cluster.Server);
             status["unfinished"] = FindUnfinished(isRemoved);
-            status["is_outside"] = isInformed && IsOutside(status["members"]!.AsArray(), journal);
+            status["is_outside"] = cluster.IsLeftBehind
+                || (isInformed && IsOutside(status["members"]!.AsArray(), journal));
         }
         catch (Exception e) when (e is CommandException or IOException)
         {
@@ -163,7 +167,9 @@ internal sealed class Status(ClusterAccess cluster, Output output)
 
         if ((bool?)status["quorum"] == false)
         {
-            lines.Add("\nNo majority answers. If it will not return, run \"pgraft recover\".");
+            lines.Add(status["living_primary"] is { } evidence
+                ? $"\nNo majority answers here, but {evidence}. Check this host's network."
+                : "\nNo majority answers. If it will not return, run \"pgraft recover\".");
         }
 
         if ((bool?)status["is_outside"] == true)

@@ -2,6 +2,7 @@
 // Threading: one thread. Failure: CommandException; see Runner.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Cli.Steps;
@@ -66,9 +67,16 @@ internal sealed class Finish(Journal journal, SetupOptions options, Output outpu
             && (Files.Exists($"{old.Data}/{NewData.DisabledControl}")
                 || !File.Exists(Plan.Old.Installation.PathOf("pg_controldata"))
                 || Plan.Old.Installation.SystemId(old.Data) == Membership.SystemId));
+
+        // "pgraft remove --here" deletes the member's journal, and leaves its data.
+        var present = Journal.Read(Plan.New.Server);
+        bool hasJoined = present is null
+            ? Plan.New.Server.Major == Plan.New.Major
+                && Plan.New.Installation.SystemId(Plan.New.Data) is not null
+                && new UnusedCluster(Plan.New.Installation).WhyUsed(Plan.New.Server) is not null
+            : present.Progress.IsDone && present.Membership.Major == Plan.New.Major;
         (string Problem, string Hint)? obstacle =
-            Journal.Read(Plan.New.Server) is not { Progress.IsDone: true } present
-                || present.Membership.Major != Plan.New.Major
+            !hasJoined
                 ? ($"this host has not joined in PostgreSQL {Plan.New.Major}",
                     "Run the command that the upgrade has printed.")
             : !isOurs || old.Postmaster is not null
@@ -80,7 +88,15 @@ internal sealed class Finish(Journal journal, SetupOptions options, Output outpu
             throw new CommandException(ExitCode.Refused, problem, hint);
         }
 
-        new ClusterAccess(Plan.New.Server, Output).OpenPrimary().Dispose();
+        if (present is null)
+        {
+            Output.Step("Warning", "this host is no member, so no cluster was asked");
+        }
+        else
+        {
+            new ClusterAccess(Plan.New.Server, Output) { MayBeLeftBehind = true }
+                .OpenPrimary().Dispose();
+        }
     }
 
     private void Delete()

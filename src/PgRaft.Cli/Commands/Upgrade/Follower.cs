@@ -124,6 +124,15 @@ internal sealed class Follower(Journal journal, SetupOptions options, Output out
         var journal = Read(server);
         var membership = (journal ?? Journal.Read(server))?.Membership ?? MemberOf(server);
         RequireSameName(cluster, membership.Cluster);
+        if (journal is not null && Continue(journal, options, output) is var begun
+            && begun.FindRivals().Running is [var rival, ..])
+        {
+            output.Step("Plan", $"the cluster has begun again at {rival}, so this host gives way");
+            output.Confirm("Continue?", options.IsConfirmed);
+            begun.GiveWay();
+            journal = Read(server);
+        }
+
         if (journal?.Progress.Upgrade is { } plan && cluster.Major == plan.Old.Major)
         {
             WayBack.RequireRetired(journal, UpgradeTask.FollowBack, options, output);

@@ -21,6 +21,9 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
     public const string Upgrading = "Upgrading";
     public const string Analyzing = "Analyzing";
 
+    private const string Retiring = "Retiring";
+    private const string Placing = "Placing";
+
     // From this version on, pg_upgrade carries most statistics over.
     private const int FirstThatKeepsStatistics = 18;
     private const int CheckpointSeconds = 3600;
@@ -38,17 +41,21 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
             UndoesOnFailure = true,
         },
         new(Upgrading, RunUpgrade, TakeBack) { UndoesOnFailure = true },
-        new("Retiring", Retire),
-        new("Placing", Place),
-        new("Founding", Found),
+        new(Retiring, Retire),
+        new(Placing, Place),
+        new("Founding", Found) { Check = RequireNoRival },
         new("Inviting", Report),
         new(Analyzing, Analyze),
     ];
 
-    private NewData Data => field ??= new(Sides, Options.StallLimit, Output);
+    protected override Side? Founder => Progress.Stage switch
+    {
+        Progress.Preparing or Upgrading or Retiring => Plan.Old,
+        Analyzing or Progress.Done => null,
+        _ => Plan.New,
+    };
 
-    private IEnumerable<LocalMember> Standbys =>
-        Plan.Others.Where(o => o.Port != 0 && !o.IsReplica);
+    private NewData Data => field ??= new(Sides, Options.StallLimit, Output);
 
     /// <summary>pgraft upgrade --check.</summary>
     public static ExitCode Check(
@@ -67,6 +74,11 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
         using var turn = OperationTable.Upgrade.Begin(server, output, options);
         var journal = Read(server);
         RequireSame(journal, UpgradeTask.Upgrade);
+        if (journal is not null)
+        {
+            new MajorUpgrade(journal, options, output).RequireNoRival();
+        }
+
         if (journal?.Progress.IsDone == false && new MajorUpgrade(journal, options, output) is
             var begun && new Runner(begun) is { CanUndo: true } runner)
         {
@@ -101,6 +113,21 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
 
         new Runner(upgrade).Complete();
         return ExitCode.Done;
+    }
+
+    /// <summary>Once pg_upgrade has succeeded, the steps of the way back clear up.</summary>
+    public override void GiveWay()
+    {
+        if (Progress.Stage is Progress.Preparing or Upgrading)
+        {
+            Data.Discard();
+            Forget();
+        }
+        else if (Progress.Stage == Retiring)
+        {
+            Retire();
+            Journal.Enter(Placing);
+        }
     }
 
     // A standby may have taken over while this host was down.
@@ -162,6 +189,7 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
 
     private void TakeBack()
     {
+        RequireNoRival();
         Data.Discard();
         OldControl.Start();
         var cluster = new ClusterAccess(Plan.Old.Server, Output);

@@ -35,6 +35,12 @@ internal abstract class UpgradeOperation(Journal journal, SetupOptions options, 
 
     protected ServerControl NewControl => new(Plan.New.Server, Plan.New.Installation, NewLaunch);
 
+    protected IEnumerable<LocalMember> Standbys =>
+        Plan.Others.Where(o => o.Port != 0 && !o.IsReplica);
+
+    /// <summary>The server that this task would make a primary if it went on, or null.</summary>
+    protected virtual Side? Founder => null;
+
     private string NextState => $"{Sides.State}.next";
 
     /// <summary>Returns the upgrade's journal, or null if this host has no upgrade under way, and
@@ -106,6 +112,33 @@ internal abstract class UpgradeOperation(Journal journal, SetupOptions options, 
         Files.Delete(Sides.DirectoryOf(Plan.New.Server));
         Files.Delete(Sides.Directory);
     }
+
+    /// <summary>Asks whether another host has begun the cluster again since this task began.
+    /// </summary>
+    public Rivals FindRivals()
+    {
+        if (Founder is not { } side)
+        {
+            return new([], []);
+        }
+
+        // The way back sets the files of the member that it ends aside, as a join does.
+        var places = Files.List(Plan.New.Server.Home).Where(path => Plan.Task == UpgradeTask.Back
+            && Path.GetFileName(path).StartsWith("old.", StringComparison.Ordinal));
+        return Rivals.Ask(
+            ClusterAccess.ParseServerList(Files.Read(Sides.ServersOf(Plan.Old.Server)))
+                .Where(server => server.Key != Membership.Member.NodeId).Select(s => s.Value)
+                .Concat(Standbys.Select(standby => standby.Server)),
+            new(side.Server, Output),
+            places.OrderDescending().Append(Sides.OldMember).Select(
+                place => ReplicationLogin.Parse(Files.Read($"{place}/{Secrets.Password}"))));
+    }
+
+    /// <summary>Ends a task that a rival has overtaken, so that this host can follow.</summary>
+    public virtual void GiveWay() => Forget();
+
+    protected void RequireNoRival() =>
+        FindRivals().RequireNone(Output, UpgradeProgress.FollowCommand);
 
     /// <summary>Saves the old member's certificates and pgraft.conf. This must run before they are
     /// changed.</summary>

@@ -20,14 +20,17 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
     : UpgradeOperation(journal, options, output)
 {
     private const string SettingAside = "SettingAside";
+    private const string Inviting = "Inviting";
 
     public override IReadOnlyList<Step> Steps => Plan.Task == UpgradeTask.FollowBack
         ? [new(Progress.Preparing, Stop), new(SettingAside, SetAside), new("Leaving", LeaveOld)]
         :
         [
             new(Progress.Preparing, EndUpgraded), new("Stopping", Stop),
-            new(SettingAside, SetAside), new("Placing", Place), new("Inviting", FoundAndInvite),
+            new(SettingAside, SetAside), new("Placing", Place), new(Inviting, FoundAndInvite),
         ];
+
+    protected override Side? Founder => Progress.Stage == Inviting ? Plan.Old : null;
 
     // Whether this host has changed to the new version. It is false on a standby that still has its
     // old server.
@@ -116,6 +119,10 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
         if (!HasPrimary())
         {
             RequireSilence();
+            Output.Step(
+                "Warning",
+                "no upgraded server answers. None may start before it has followed, or there are "
+                    + "two primaries");
         }
 
         Output.Step(
@@ -288,6 +295,7 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
 
     private void FoundAndInvite()
     {
+        RequireNoRival();
         StartGeneration(Plan.Old, OldControl);
         Invite(Plan.Old, Result);
     }

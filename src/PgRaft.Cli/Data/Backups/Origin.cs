@@ -11,10 +11,14 @@ namespace PgRaft.Cli.Data;
 /// <param name="Members">The address and the Raft port of each member.</param>
 internal sealed record Origin(string Cluster, int NodeId, Endpoint[] Members)
 {
+    /// <summary>The generation that has made the backup, or null if release 1.3 has.</summary>
+    public GenerationId? Generation { get; init; }
+
     public string[] Arguments =>
     [
         $"--annotation=pgraft-cluster={Cluster}", $"--annotation=pgraft-node={NodeId}",
         $"--annotation=pgraft-members={string.Join(',', Members.AsEnumerable())}",
+        .. Generation is null ? [] : (string[])[$"--annotation=pgraft-generation={Generation}"],
     ];
 
     public static Origin Ask(Session primary) => new(
@@ -23,7 +27,10 @@ internal sealed record Origin(string Cluster, int NodeId, Endpoint[] Members)
         [
             .. primary.Rows("SELECT address, port FROM pgraft.nodes")
                 .Select(row => new Endpoint((string)row!["address"]!, (int)row["port"]!)),
-        ]);
+        ])
+    {
+        Generation = GenerationId.Ask(primary),
+    };
 
     /// <summary>Null if pgraft has not made the backup.</summary>
     public static Origin? Of(JsonNode? annotations) =>
@@ -31,5 +38,8 @@ internal sealed record Origin(string Cluster, int NodeId, Endpoint[] Members)
         && int.TryParse((string?)annotations["pgraft-node"], out int id)
         && (string?)annotations["pgraft-members"] is { } members
             ? new(cluster, id, [.. members.Split(',').Select(Endpoint.Parse)])
+            {
+                Generation = GenerationId.Parse((string?)annotations["pgraft-generation"]),
+            }
             : null;
 }

@@ -40,6 +40,7 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
     private volatile string _state = "starting";
     private volatile bool _isHurried;
     private volatile bool _isLost;
+    private volatile GenerationId? _generation;
     private long _wellMs = Environment.TickCount64;
     private long? _deposedMs;
 
@@ -78,8 +79,25 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
 
     public void Wake() => wake();
 
-    public void Take(JsonNode answer)
+    /// <summary>Of the servers that have lately answered as the primary, returns the last one of
+    /// the newest generation. An old claim does not count, because a restore from an old backup may
+    /// begin a generation with a lower number.</summary>
+    public static Claim? Choose(Claim[] claims)
     {
+        var last = claims.MaxBy(claim => claim.AskedMs);
+        return claims.Where(claim => last!.AskedMs - claim.AskedMs < LostMs
+                && claim.Generation?.Number > last.Generation?.Number)
+            .MaxBy(claim => (claim.Generation!.Number, claim.AskedMs)) ?? last;
+    }
+
+    public void Take(JsonNode answer, GenerationId? generation)
+    {
+        // The lists of a primary that was left behind would lead the pooler back to it.
+        if (generation?.Number < _generation?.Number)
+        {
+            return;
+        }
+
         if (answer["servers"] is JsonArray rows)
         {
             _listed = [.. rows.Select(Listed.Of)];
@@ -114,7 +132,8 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
     {
         KeepWatches();
         long nowMs = Environment.TickCount64;
-        var claim = _watches.Values.Select(watch => watch.Claim).MaxBy(c => c?.AskedMs);
+        var claim = Choose([.. _watches.Values.Select(watch => watch.Claim).OfType<Claim>()]);
+        _generation = claim?.Generation;
         bool isAnnounced = claim?.Change > DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         Change = nowMs - claim?.AskedMs < (isAnnounced ? AnnouncedMs : GiveUpMs)
             ? claim!.Change

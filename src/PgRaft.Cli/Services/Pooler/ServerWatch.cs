@@ -4,7 +4,7 @@
 // Why it is hard: a primary that was replaced may not know it. But this is an ordinary client's
 // session, so a primary runs its statements only while it holds a permit, and permits never
 // overlap. So of all servers that have answered as the primary, the one that was asked last is the
-// true primary.
+// true primary, unless a recovery has made another generation beside it (ClusterWatch.Choose).
 // Threading: a thread of its own, so that a server that hangs delays no other. It publishes
 // immutable values. Failure: it logs each new reason, and connects again.
 using System.Net;
@@ -22,7 +22,11 @@ internal sealed record Target(Endpoint Server, ServerCertificate Certificate);
 /// <param name="Change">When the planned change expires, which also identifies it. It is null if no
 /// change is planned.</param>
 /// <param name="Epoch">The epoch in which it was the primary, or null if it has not said.</param>
-internal sealed record Claim(Target Target, long AskedMs, long? Change, long? Epoch);
+internal sealed record Claim(Target Target, long AskedMs, long? Change, long? Epoch)
+{
+    /// <summary>Null if the server has not said.</summary>
+    public GenerationId? Generation { get; init; }
+}
 
 internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, ClusterWatch cluster)
 {
@@ -137,6 +141,7 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
         var target = new Target(server, new(server.Host, session.Certificates));
         var (isListening, change, goneMs) = (false, (long?)null, (long?)null);
         var (loaded, authority) = ((string?)null, (string?)null);
+        GenerationId? generation = null;
         while (!_isEnded)
         {
             long askedMs = NowMs;
@@ -155,14 +160,22 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
             goneMs = answer["change"] is null ? goneMs ?? NowMs : null;
             change = (long?)answer["change"] ?? (askedMs - goneMs < ChangeGoneMs ? change : null);
             long? epoch = (long?)answer["epoch"];
-            _claim = isPrimary ? new(target, askedMs, change, epoch) : _claim;
+            if (isPrimary)
+            {
+                // A recovery begins a new epoch, so one question in each is enough.
+                generation = generation is null || epoch != _claim?.Epoch
+                    ? GenerationId.Ask(session)
+                    : generation;
+                _claim = new(target, askedMs, change, epoch) { Generation = generation };
+            }
+
             (_isConnected, _failure) = (true, null);
             if (Interlocked.Exchange(ref _epoch, epoch ?? 0) < epoch)
             {
                 cluster.Wake();
             }
 
-            cluster.Take(answer);
+            cluster.Take(answer, generation);
             if (authority is not null && authority != cluster.Logins?.Authority)
             {
                 return;

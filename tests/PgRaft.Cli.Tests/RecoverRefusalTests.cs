@@ -1,0 +1,40 @@
+// pgraft recover makes no second primary beside one of which it can know.
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "slow")]
+public sealed class RecoverRefusalTests : PoolerTest
+{
+    [Fact]
+    public async Task A_pooler_that_reaches_the_primary_stops_a_recovery_and_the_advice_for_one()
+    {
+        await NewClusterOfAsync([await NewSiteAsync(), await NewSiteAsync(), await NewSiteAsync()]);
+        await Sites[0].SqlAsync("SELECT pgraft_maintenance('10 min')");
+        await JoinPoolerAsync(Join);
+        var third = Sites[2];
+        await AwaitStatesAsync(third, "serving");
+
+        // The third is cut off: its worker proves no secret, and its program knows no server.
+        await third.SqlAsync("SELECT pgraft_snapshot()");
+        await third.PgCtlAsync("restart", "-o", "--pgraft.auth_enabled=off");
+        File.WriteAllText($"{third.Home}/raft/servers", "");
+
+        var status = await third.AwaitAsync(4, "reaches a primary", "status");
+        Assert.DoesNotContain("pgraft recover", status.Output);
+        await third.ExpectAsync(3, "the cluster still works: the pooler", "recover");
+    }
+
+    [Fact]
+    public async Task A_recovery_that_was_cut_does_not_continue_when_the_cluster_is_back()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var replica = await NewSiteAsync();
+        await replica.ExpectAsync(0, "has joined", [.. replica.Join(invitation), "--replica"]);
+        await first.CrashAsync();
+        await replica.CutAsync("setup.jsonFounding", ["recover"]);
+        await first.PgCtlAsync("start");
+        await Poll.UntilAsync(
+            "it writes", () => first.TrySqlAsync("INSERT INTO t VALUES (2)"), error => error == "");
+
+        await replica.ExpectAsync(3, "has a majority", "recover");
+    }
+}
