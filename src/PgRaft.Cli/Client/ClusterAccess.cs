@@ -5,7 +5,6 @@
 // answer of another server is compared with this host's generation, before any command acts on it.
 // Threading: one caller; other members are asked at the same time. Failure: CommandException with
 // the reason of each server.
-using System.Text.Json;
 using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Host;
@@ -152,25 +151,17 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
 
     /// <summary>Returns the rows of pgraft.cluster. A server that does not report is given its last
     /// known address.</summary>
-    public JsonArray Members(Session session)
+    public MemberRow[] Members(Session session)
     {
         var saved = SavedServers();
-        var members = JsonSerializer
-            .SerializeToNode(session.ReadMembers(), ViewJson.Default.MemberRowArray)!.AsArray();
-        foreach (var member in members)
+        return Array.ConvertAll(session.ReadMembers(), member => member with
         {
-            if (saved.TryGetValue((int)member!["node_id"]!, out var last))
-            {
-                member["address"] ??= $"{last.Host}:{last.Port}";
-            }
-
-            if (Activity is { } own && own.NodeId == (int)member["node_id"]!)
-            {
-                (member["note"], member["note_code"]) = (own.Text, NoteCodes.Rejoining);
-            }
-        }
-
-        return members;
+            Address = member.Address ?? (saved.TryGetValue(member.NodeId, out var last)
+                ? $"{last.Host}:{last.Port}"
+                : null),
+            Note = Activity?.NodeId == member.NodeId ? Activity.Text : member.Note,
+            NoteCode = Activity?.NodeId == member.NodeId ? NoteCodes.Rejoining : member.NoteCode,
+        });
     }
 
     /// <summary>The servers' addresses, as this host's worker last knew them.</summary>
@@ -227,8 +218,8 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         {
             try
             {
-                var primary = Members(any).FirstOrDefault(m => (string?)m!["role"] == "primary");
-                return Endpoint.OfMember((string?)primary?["address"])
+                var primary = Members(any).FirstOrDefault(m => m.Role == "primary");
+                return primary?.Server
                     ?? throw new CommandException(
                         ExitCode.Unavailable, "the cluster has no primary",
                         "See \"pgraft status\".");

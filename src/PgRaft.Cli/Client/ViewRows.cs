@@ -13,6 +13,10 @@ internal sealed record MemberRow(
 {
     public string? NoteCode { get; init; } = NoteCode ?? OldSentences.CodeOf(Note);
 
+    /// <summary>It is null if the address is not known.</summary>
+    [JsonIgnore]
+    public Endpoint? Server => Endpoint.OfMember(Address);
+
     /// <summary>Missing slots are no reason to keep readers away.</summary>
     public bool IsFitForReads => Note is null || NoteCode == NoteCodes.LacksSlots;
 }

@@ -158,21 +158,21 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
         {
             using var primary = cluster.OpenPrimary();
             var members = cluster.Members(primary);
-            var own = members.FirstOrDefault(m => (int)m!["node_id"]! == nodeId)
+            var own = members.FirstOrDefault(m => m.NodeId == nodeId)
                 ?? throw new CommandException(ExitCode.Failed, $"node {nodeId} was removed");
 
             // A delayed replica connects again only when it has replayed the WAL that it has.
-            bool isReplica = (string?)own["role"] == MemberRows.Replica;
-            bool isDelayed = isReplica && (string?)own["note_code"] == NoteCodes.Delayed;
+            bool isReplica = own.Role == MemberRows.Replica;
+            bool isDelayed = isReplica && own.NoteCode == NoteCodes.Delayed;
 
             // The primary is asked too, because the leader's last report may describe the server
             // before its copy.
-            bool takesPart = (string?)own["role"] is "primary" or "witness" || isReplica
-                || (own["lag_seconds"] is not null && primary.IsTrue(Streams, $"pgraft_{nodeId}_"));
+            bool takesPart = own.Role is "primary" or "witness" || isReplica
+                || (own.LagSeconds is not null && primary.IsTrue(Streams, $"pgraft_{nodeId}_"));
 
             // Waiting does not correct a shortcoming of the host, and the final message names it.
             string? note =
-                (string?)own["note_code"] == NoteCodes.Shortcoming ? null : (string?)own["note"];
+                own.NoteCode == NoteCodes.Shortcoming ? null : own.Note;
             if ((note is not null && !isDelayed) || !takesPart)
             {
                 return $"node {nodeId}: {note ?? "it does not follow the primary yet"}";
@@ -180,12 +180,12 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
 
             following.Start();
             database = primary.Row("SELECT state, reason, survives FROM pgraft.database");
-            var voters = members.Where(m => (string?)m!["role"] != MemberRows.Replica).ToArray();
+            var voters = members.Where(m => m.Role != MemberRows.Replica).ToArray();
             (database["node_id"], database["members"]) = (nodeId, voters.Length);
             bool isSettled = isReplica || voters.Length < 3
-                ? (string?)own["sync"] != "async"
+                ? own.Sync != "async"
                 : (string?)database["state"] is "healthy" or "maintenance"
-                    || voters.Any(m => m!["note"] is not null);
+                    || voters.Any(m => m.Note is not null);
             return isSettled || following.Elapsed > OthersLimit ? null : $"{database["reason"]}";
         });
         return database;

@@ -40,8 +40,7 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
             FROM pgraft.failover)
             """)
             ? null
-            : (string?)local.Value(
-                "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)");
+            : local.ReadDatabase().WhyNoWrites;
     }
 
     /// <summary>Removes all other nodes. Silent members are removed first, because the others are

@@ -81,8 +81,8 @@ internal static class Adopt
         {
             using var any = cluster.Open();
             return cluster.Members(any)
-                .Where(m => (string?)m!["role"] is not ("witness" or "replica")).ToArray();
-        }).ToDictionary(m => (int)m!["node_id"]!, m => TryOpen(cluster, (string?)m!["address"]));
+                .Where(m => m.Role is not ("witness" or "replica")).ToArray();
+        }).ToDictionary(m => m.NodeId, m => TryOpen(cluster, m.Address));
         try
         {
             Session[] mixed = [.. sessions.Values.OfType<Session>().Where(s => s.IsTrue(IsMixed))];

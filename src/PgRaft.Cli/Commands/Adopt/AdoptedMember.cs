@@ -217,8 +217,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
         {
             bool isPrimary = !session.IsTrue("pg_is_in_recovery()");
             return !session.IsTrue(CanSpareOne)
-                ? (string?)session.Value(
-                    "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)")
+                ? session.ReadDatabase().WhyNoWrites
                 : (isPrimary ? null : WhyNotStreaming(session))
                     ?? WhyUnhealthy(session)
                     ?? (Former.WasPrimary && !isPrimary ? SwitchOver(session, NodeId) : null);

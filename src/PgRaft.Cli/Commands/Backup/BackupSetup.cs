@@ -4,7 +4,6 @@
 // archive_command that fails fills the disk. Each part looks at what is there, so the command can
 // be run again, also to change the schedule.
 // Threading: one thread, on any member's host. Failure: CommandException.
-using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
@@ -145,12 +144,12 @@ internal sealed class BackupSetup(LocalServer server, Output output)
     {
         string lsn = (string)primary.Value("pg_current_wal_lsn()")!;
         foreach (var member in _cluster.Members(primary)
-            .Where(m => (string?)m!["role"] is not ("witness" or "replica")))
+            .Where(m => m.Role is not ("witness" or "replica")))
         {
             string? problem = Wait.Get(output, StallLimit, () =>
             {
                 using var session = _cluster.Login!.Open(
-                    Endpoint.OfMember((string?)member!["address"]) ?? throw Lags(member),
+                    member.Server ?? throw Lags(member),
                     Session.Patient);
                 return session.IsTrue(
                     "pg_is_in_recovery() AND pg_last_wal_replay_lsn() < $1::pg_lsn", lsn)
@@ -158,16 +157,16 @@ internal sealed class BackupSetup(LocalServer server, Output output)
                     : (string?)session.Value("pgraft.try_repository()");
             });
             output.Step("Repo", problem is null
-                ? $"node {member!["node_id"]} reaches it"
+                ? $"node {member.NodeId} reaches it"
                 : throw new CommandException(
-                    ExitCode.Unfinished, $"node {member!["node_id"]} does not reach the repository",
+                    ExitCode.Unfinished, $"node {member.NodeId} does not reach the repository",
                     "Every server's host needs pgBackRest, and the same repository: a directory "
                         + "must be shared. Correct that, and run the same command again.",
                     problem));
         }
 
-        static CommandException Lags(JsonNode? member) =>
-            new(ExitCode.Unavailable, $"node {member!["node_id"]} has not caught up");
+        static CommandException Lags(MemberRow member) =>
+            new(ExitCode.Unavailable, $"node {member.NodeId} has not caught up");
     }
 
     // The user's own archive_command stays, and so does its restore_command: pgraft uses that to

@@ -153,8 +153,7 @@ internal class Init(Journal journal, SetupOptions options, Output output)
         Wait.For(Output, Options.StallLimit, () =>
         {
             using var primary = cluster.OpenPrimary();
-            return (string?)primary.Value(
-                "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)");
+            return primary.ReadDatabase().WhyNoWrites;
         });
     }
 

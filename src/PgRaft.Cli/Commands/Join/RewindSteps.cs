@@ -87,11 +87,11 @@ internal sealed partial class Join
             }
 
             using var primary = Cluster.OpenPrimary();
-            var own = Cluster.Members(primary).FirstOrDefault(m => (int)m!["node_id"]! == id)
+            var own = Cluster.Members(primary).FirstOrDefault(m => m.NodeId == id)
                 ?? throw new CommandException(ExitCode.Failed, $"node {id} was removed");
-            if (own["lag_seconds"] is null)
+            if (own.LagSeconds is null)
             {
-                return $"node {id}: {own["note"]}";
+                return $"node {id}: {own.Note}";
             }
 
             // Rewound data is consistent, and takes connections, only with WAL from after the

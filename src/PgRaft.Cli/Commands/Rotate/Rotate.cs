@@ -13,7 +13,6 @@ using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Jobs;
 using PgRaft.Cli.Member;
-using static PgRaft.Cli.Commands.RotatingServers;
 
 namespace PgRaft.Cli.Commands;
 
@@ -76,7 +75,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
         var servers = new RotatingServers(
             () => new(host, output) { Contacts = [contact], Login = new(secrets.Password) },
             secrets, options.StallLimit, output);
-        if (!servers.Members().Any(member => IdOf(member) == ownId && Is(member, "witness")))
+        if (!servers.Members().Any(member => member.NodeId == ownId && member.Role == "witness"))
         {
             throw new CommandException(
                 ExitCode.Refused, $"node {ownId} is no witness of that cluster",
@@ -132,7 +131,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
         int[] missing =
         [
             .. Wait.Get(output, options.StallLimit, servers.Members)
-                .Where(member => Is(member, "witness")).Select(IdOf)
+                .Where(member => member.Role == "witness").Select(m => m.NodeId)
                 .Except(states.SelectMany(state => state.Witnesses)),
         ];
         return missing is [] || states.Any(s => s.StageIn(secrets) >= RotationStage.Switched)

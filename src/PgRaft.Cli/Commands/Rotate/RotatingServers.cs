@@ -4,7 +4,6 @@
 // Each server takes one of two passwords, by how far it has replayed, so every login tries both.
 // Threading: one thread. Failure: CommandException. A server that is down is waited for.
 using System.Text.Json;
-using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Member;
@@ -38,23 +37,19 @@ internal sealed class RotatingServers(
     // that server's log.
     private bool _hasNewPassword = secrets.Stage > RotationStage.Prepared;
 
-    public static int IdOf(JsonNode member) => (int)member["node_id"]!;
-
-    public static bool Is(JsonNode member, string role) => (string?)member["role"] == role;
-
-    public static Endpoint AddressOf(JsonNode member) =>
-        Endpoint.OfMember((string?)member["address"]) ?? throw new CommandException(
-            ExitCode.Unavailable, $"the address of node {IdOf(member)} is not known");
+    public static Endpoint AddressOf(MemberRow member) =>
+        member.Server ?? throw new CommandException(
+            ExitCode.Unavailable, $"the address of node {member.NodeId} is not known");
 
     public static RotationState Ask(Session session, string request) => session
         .Value("pgraft.rotate($1)", request).Deserialize(RotationJson.Default.RotationState)!;
 
     /// <summary>Returns all nodes, witnesses and read replicas too, ordered by node id.</summary>
-    public JsonNode[] Members()
+    public MemberRow[] Members()
     {
         var access = cluster();
         using var session = access.Open();
-        return [.. access.Members(session).Select(member => member!)];
+        return access.Members(session);
     }
 
     /// <summary>Takes every server to a stage, and returns their answers. They are asked in the
@@ -71,10 +66,10 @@ internal sealed class RotatingServers(
         var states = new Dictionary<int, RotationState>();
         Until(() =>
         {
-            foreach (var server in Servers().Where(s => !states.ContainsKey(IdOf(s)))
-                .OrderBy(s => IdOf(s) == lastId))
+            foreach (var server in Servers().Where(s => !states.ContainsKey(s.NodeId))
+                .OrderBy(s => s.NodeId == lastId))
             {
-                states[IdOf(server)] = Send(server, request, stage);
+                states[server.NodeId] = Send(server, request, stage);
             }
         });
         return [.. states.Values];
@@ -112,7 +107,7 @@ internal sealed class RotatingServers(
     /// because in "strict" it would wait for a standby.</summary>
     public Session OpenPrimary()
     {
-        var primary = Open(Servers().FirstOrDefault(server => Is(server, "primary"))
+        var primary = Open(Servers().FirstOrDefault(server => server.Role == "primary")
             ?? throw new CommandException(ExitCode.Unavailable, "the cluster has no primary"));
         primary.AllowWrites();
         primary.CommitLocallyIfAlone();
@@ -134,19 +129,19 @@ internal sealed class RotatingServers(
         }
     });
 
-    private JsonNode[] Servers() => [.. Members().Where(member => !Is(member, "witness"))];
+    private MemberRow[] Servers() => [.. Members().Where(member => member.Role != "witness")];
 
-    private RotationState Send(JsonNode server, byte[] request, RotationStage stage)
+    private RotationState Send(MemberRow server, byte[] request, RotationStage stage)
     {
         using var session = Open(server);
         var state = Ask(session, Envelope.Seal(request, Ask(session, "").Key));
         return state.StageIn(secrets) >= stage && state.Problem is null ? state
             : state.Stage > RotationStage.Drafted && state.RotationId != secrets.Id
                 ? throw new CommandException(
-                    ExitCode.Refused, $"another rotation has not finished on node {IdOf(server)}",
+                    ExitCode.Refused, $"another rotation has not finished on node {server.NodeId}",
                     $"Run \"pgraft rotate\" on its host, {session.Server.Host}.")
             : throw new CommandException(
-                ExitCode.Unavailable, $"node {IdOf(server)}: {state.Problem}");
+                ExitCode.Unavailable, $"node {server.NodeId}: {state.Problem}");
     }
 
     // Sessions outlast their password, so the standbys keep streaming. The commit does not wait for
@@ -168,7 +163,7 @@ internal sealed class RotatingServers(
 
     // Returns null for a delayed replica that has not replayed the password yet, because the
     // rotation does not wait for it.
-    private Session? OpenWithNewPassword(JsonNode server)
+    private Session? OpenWithNewPassword(MemberRow server)
     {
         if (TryOpen(server, secrets.Password) is { } session)
         {
@@ -177,18 +172,19 @@ internal sealed class RotatingServers(
 
         using var old = Open(server);
         return old.IsTrue(IsDelayed) ? null : throw new CommandException(
-            ExitCode.Unavailable, $"node {IdOf(server)} has not replayed the new password");
+            ExitCode.Unavailable, $"node {server.NodeId} has not replayed the new password");
     }
 
     // Ends the replication role's older sessions. Any session can take a standby's name, so those
     // of standbys are ended too. Standbys connect again at once, and each has to be back before the
     // next is ended, so that commits always find one.
-    private void EndOlderSessions(Session session, JsonNode[] servers)
+    private void EndOlderSessions(Session session, MemberRow[] servers)
     {
         foreach (var old in session.Rows(OlderSessions))
         {
             session.Value("pg_terminate_backend($1::integer)", old!["pid"]);
-            bool isStandby = servers.Any(s => Is(s, "standby") && IdOf(s) == (int?)old["standby"]);
+            bool isStandby =
+                servers.Any(s => s.Role == "standby" && s.NodeId == (int?)old["standby"]);
             Wait.For(output, stallLimit, () =>
                 session.IsTrue("$1::integer IN (SELECT pid FROM pg_stat_activity)", old["pid"])
                     ? $"process {old["pid"]} on {session.Server} has the old password, and runs"
@@ -201,13 +197,13 @@ internal sealed class RotatingServers(
         }
     }
 
-    private Session Open(JsonNode server) =>
+    private Session Open(MemberRow server) =>
         TryOpen(server, _hasNewPassword ? secrets.Password : secrets.OldPassword)
         ?? TryOpen(server, _hasNewPassword ? secrets.OldPassword : secrets.Password)
         ?? throw new CommandException(
-            ExitCode.Unavailable, $"node {IdOf(server)} takes neither replication password");
+            ExitCode.Unavailable, $"node {server.NodeId} takes neither replication password");
 
-    private static Session? TryOpen(JsonNode server, string password)
+    private static Session? TryOpen(MemberRow server, string password)
     {
         try
         {

@@ -42,9 +42,9 @@ internal sealed class RotationPlan(ClusterAccess cluster, Output output)
             ]
             : [];
 
-    public static void RequireListed(int ownId, JsonNode[] members)
+    public static void RequireListed(int ownId, MemberRow[] members)
     {
-        if (!members.Any(member => IdOf(member) == ownId))
+        if (!members.Any(member => member.NodeId == ownId))
         {
             throw new CommandException(
                 ExitCode.Refused, $"node {ownId} was removed, and must not learn the new secrets",
@@ -57,20 +57,21 @@ internal sealed class RotationPlan(ClusterAccess cluster, Output output)
     public NewSecrets Draft(int ownId, bool isConfirmed)
     {
         using var primary = cluster.OpenPrimary();
-        JsonNode[] members = [.. cluster.Members(primary).Select(member => member!)];
+        MemberRow[] members = cluster.Members(primary);
         RequireListed(ownId, members);
-        var facts = members.Where(member => !Is(member, "witness")).ToDictionary(IdOf, Ask);
+        var facts = members.Where(member => member.Role != "witness")
+            .ToDictionary(m => m.NodeId, Ask);
         bool replacesAuthority = facts.Values.All(of => (bool)of["has_authority"]!);
         output.Step(
             "Plan",
             $"a new secret{(replacesAuthority ? ", authority" : "")} and replication password for "
-                + $"node {string.Join(", ", members.Select(IdOf))}; all tokens end");
+                + $"node {string.Join(", ", members.Select(m => m.NodeId))}; all tokens end");
         if (!replacesAuthority)
         {
             output.Step("Plan", "the certificates are your own, and stay");
         }
 
-        foreach (int id in members.Where(member => Is(member, "witness")).Select(IdOf))
+        foreach (int id in members.Where(member => member.Role == "witness").Select(m => m.NodeId))
         {
             output.Step("Plan", $"node {id} is a witness, and needs one command on its host");
         }
@@ -97,10 +98,10 @@ internal sealed class RotationPlan(ClusterAccess cluster, Output output)
             cluster.Login!, PlanKeys.In(cluster.Server.Home).Marks[0], replacesAuthority);
     }
 
-    private JsonObject Ask(JsonNode server)
+    private JsonObject Ask(MemberRow server)
     {
         JsonObject facts;
-        int id = IdOf(server);
+        int id = server.NodeId;
         try
         {
             using var session = cluster.Login!.Open(AddressOf(server), Session.Patient);

@@ -1,6 +1,7 @@
 // pgraft status: the database as a member that hears the leader sees it. If no member does, the
 // state is "unknown", and the table says whose view it shows.
 // Threading: one thread. Failure: none; the exit code tells the state.
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Jobs;
@@ -122,8 +123,10 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             && ((string?)m["host"] ?? own.Address) == own.Address);
 
     // A witness has no server and so no address, and that of a silent server may not be known.
-    private static JsonArray WithHosts(JsonArray members, Session session)
+    private static JsonArray WithHosts(MemberRow[] rows, Session session)
     {
+        var members =
+            JsonSerializer.SerializeToNode(rows, ViewJson.Default.MemberRowArray)!.AsArray();
         var nodes = session.Rows("SELECT node_id, address FROM pgraft.nodes");
         foreach (var member in members)
         {

@@ -69,7 +69,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             .. StopUnit.Of(cluster.Server)?.Finding() is { } ofUnit ? (JsonNode[])[ofUnit] : [],
             .. FindingsOfAll(servers, session, logins),
             .. logins.Findings(
-                (int?)servers.FirstOrDefault(m => (string?)m!["role"] == "primary")?["node_id"]),
+                servers.FirstOrDefault(m => m.Role == "primary")?.NodeId),
         ];
         result["findings"] = new JsonArray(findings);
         var lines = findings
@@ -128,7 +128,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         return string.Join('\n', rows.Prepend(lines[0]));
     }
 
-    private static bool IsSilent(JsonNode member) => (string?)member["role"] == "unknown";
+    private static bool IsSilent(MemberRow member) => member.Role == "unknown";
 
     private Session OpenOrTell(JsonObject? finding)
     {
@@ -142,30 +142,30 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         }
     }
 
-    private IEnumerable<JsonNode?> ServersOf(Session session) =>
-        cluster.Members(session).Where(m => (string?)m!["role"] != "witness");
+    private IEnumerable<MemberRow> ServersOf(Session session) =>
+        cluster.Members(session).Where(m => m.Role != "witness");
 
     // A lost host never refuses a connection, so the silent servers are waited for at the same
     // time. The others take turns, because each check takes a WAL sender on every other server.
     private IEnumerable<JsonNode> FindingsOfAll(
-        JsonNode?[] servers, Session asked, LoginComparison logins)
+        MemberRow[] servers, Session asked, LoginComparison logins)
     {
         int askedId = (int)asked.Value("current_setting('pgraft.node_id')::integer")!;
-        bool IsAsked(JsonNode? member) => (int)member!["node_id"]! == askedId;
+        bool IsAsked(MemberRow member) => member.NodeId == askedId;
 
-        var silent = servers.Select(member => IsSilent(member!) && !IsAsked(member)
+        var silent = servers.Select(member => IsSilent(member) && !IsAsked(member)
             ? Task.Factory.StartNew(
-                () => FindingsOf(member!, open: null, logins), TaskCreationOptions.LongRunning)
+                () => FindingsOf(member, open: null, logins), TaskCreationOptions.LongRunning)
             : null).ToArray();
         var others = servers.Select((member, i) => silent[i] is null
-            ? FindingsOf(member!, IsAsked(member) ? asked : null, logins)
+            ? FindingsOf(member, IsAsked(member) ? asked : null, logins)
             : null).ToArray();
         return others.SelectMany((found, i) => found ?? silent[i]!.GetAwaiter().GetResult());
     }
 
-    private Session Open(JsonNode member)
+    private Session Open(MemberRow member)
     {
-        var session = Endpoint.OfMember((string?)member["address"]) is { } address
+        var session = member.Server is { } address
             && cluster.Login is { } login
             ? login.Open(address, IsSilent(member) ? Session.Brief : Session.Patient)
             : throw new CommandException(ExitCode.Unavailable, "its address or login is not known");
@@ -173,9 +173,10 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         return session;
     }
 
-    private IEnumerable<JsonNode> FindingsOf(JsonNode member, Session? open, LoginComparison logins)
+    private IEnumerable<JsonNode> FindingsOf(
+        MemberRow member, Session? open, LoginComparison logins)
     {
-        int id = (int)member["node_id"]!;
+        int id = member.NodeId;
         try
         {
             using var other = open is null ? Open(member) : null;

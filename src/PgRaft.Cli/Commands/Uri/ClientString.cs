@@ -90,12 +90,11 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
     private Endpoint[] Servers(Session session, bool prefersStandby) =>
     [
         .. from member in cluster.Members(session)
-           let role = (string?)member["role"]
-           where role != "witness"
-               && (role != "replica" || (prefersStandby && member["note"] is null))
-           orderby role != "replica"
-           select Endpoint.OfMember((string?)member["address"]) ?? throw new CommandException(
-               ExitCode.Unavailable, $"the address of node {member["node_id"]} is not known",
+           where member.Role != "witness"
+               && (member.Role != "replica" || (prefersStandby && member.IsFitForReads))
+           orderby member.Role != "replica"
+           select member.Server ?? throw new CommandException(
+               ExitCode.Unavailable, $"the address of node {member.NodeId} is not known",
                "Start or remove it: clients would not find it if it became the primary."),
     ];
 }

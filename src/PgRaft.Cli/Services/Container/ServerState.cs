@@ -75,8 +75,7 @@ internal sealed class ServerState(LocalServer server, Service service, Probes pr
         bool isPrimary = (bool)state["is_primary"]!;
         _seats = isPrimary && hasMajority ? ReadSeats(_session) : null;
         return !hasMajority && !journal.Membership.Member.IsReplica ? "it hears no majority"
-            : isPrimary ? (string?)_session.Value(
-                "(SELECT reason FROM pgraft.database WHERE takes_writes IS NOT TRUE)")
+            : isPrimary ? _session.ReadDatabase().WhyNoWrites
             : (long?)state["lag_bytes"] switch
             {
                 null => "it gets no WAL",
