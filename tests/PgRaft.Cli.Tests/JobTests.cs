@@ -1,5 +1,4 @@
 // The schedules and results of background jobs, without a server.
-using PgRaft.Cli.Base;
 using PgRaft.Cli.Jobs;
 
 namespace PgRaft.Cli.Tests;

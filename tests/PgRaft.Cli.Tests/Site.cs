@@ -226,7 +226,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
         "-U", TestRun.SuperUser, "-c", sql,
     ];
 
-    private static async Task<string[]> CuttingAsync(string name) =>
+    public static async Task<string[]> CuttingAsync(string name) =>
     [
         $"LD_PRELOAD={await Cutter.Value}", $"CUT_AT={name}",
         $"CUT_SEEN={await TestRun.NewDirectoryAsync("seen")}",
