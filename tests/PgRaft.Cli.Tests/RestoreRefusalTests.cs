@@ -1,5 +1,7 @@
 // Each refusal with which pgraft restore protects data; tests/mutations takes them out one by one.
 // The clusters are small and plain, because every test sets up the one obstacle that it is about.
+using PgRaft.Cli.Commands;
+
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
@@ -13,7 +15,6 @@ public sealed class RestoreRefusalTests : LivedInTest
         var site = await StartWithBackupAsync();
         await site.ExpectAsync(3, "can only go back in time", "restore");
         await site.ExpectAsync(3, "from its own repository", [.. GoBack, "--repo", $"{Repo}2"]);
-        await site.ExpectAsync(3, "is in use", "restore", "--copy", "--repo", Repo);
         using (File.Open($"{site.Home}/pgbackrest/backup.lock", FileMode.Open))
         {
             await site.ExpectAsync(3, "a backup or a restore is", GoBack);
@@ -21,6 +22,7 @@ public sealed class RestoreRefusalTests : LivedInTest
 
         var other = await NewHostAsync();
         await other.CreateDatabaseAsync(mark: 2);
+        await other.ExpectAsync(3, "is in use", "restore", "--copy", "--repo", Repo);
         await other.ExpectAsync(3, "members of that cluster still run", RestoreOn(other));
         await site.CrashAsync();
         await other.ExpectAsync(3, "has a database that may be in use", RestoreOn(other));
@@ -94,6 +96,29 @@ public sealed class RestoreRefusalTests : LivedInTest
         });
 
         Assert.Contains("members of that cluster still run", refusal);
+    }
+
+    [Fact]
+    public async Task A_database_that_is_first_used_during_the_recovery_is_not_replaced()
+    {
+        await (await StartWithBackupAsync()).CrashAsync();
+        var spare = await NewUnusedHostAsync();
+
+        string refusal = await RestoreAroundAsync(
+            spare, RestoreOn(spare), () => spare.SqlAsync("CREATE TABLE t AS SELECT 7 AS i"));
+
+        Assert.Contains("has changed since this was begun", refusal);
+        await spare.ExpectAsync(0, "taken back", "undo");
+        Assert.Equal("7", await RowsAsync(spare));
+    }
+
+    [Fact]
+    public void A_restore_needs_room_beside_the_old_data()
+    {
+        string data = $"{Path.GetTempPath()}no data yet";
+        CopyTablespaces.RequireRoom(new(data, data), 1);
+        Assert.Contains("are free for it", Assert.Throws<CommandException>(
+            () => CopyTablespaces.RequireRoom(new(data, data), 1L << 60)).Message);
     }
 
     [Fact]

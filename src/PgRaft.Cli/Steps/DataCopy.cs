@@ -81,6 +81,18 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
         }
     }
 
+    /// <summary>Fails where <see cref="SetAside"/> would, and leaves the server as it is.</summary>
+    public void RehearseSetAside()
+    {
+        if (_progress.Old is { } old)
+        {
+            RequireUnchanged(old);
+            string trial = Path.ChangeExtension(old.Aside, "pgraft-trial");
+            Files.CreateDirectory(trial);
+            Files.Delete(trial);
+        }
+    }
+
     /// <summary>Stops the server, and leaves a data directory without data.</summary>
     public void SetAside()
     {

@@ -159,6 +159,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         {
             _end = copy.Replay(Plan.Recovery, keepsWal: true);
             new RestoreRehearsal(Journal, copy, Configuration).Run();
+            Data.RehearseSetAside();
         }
         finally
         {

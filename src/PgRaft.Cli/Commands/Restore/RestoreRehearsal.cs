@@ -1,10 +1,9 @@
 // Tries in the recovered copy what a restore does after it has dissolved the cluster, when it can
 // no longer be undone: the start with the member's libraries and login rules, the caller's login,
-// the change of pgraft's roles, and the move of the old data.
+// and the change of pgraft's roles.
 // Threading: one thread. Failure: CommandException; only the copy has changed.
 using System.Text;
 using PgRaft.Cli.Client;
-using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
@@ -24,12 +23,6 @@ internal sealed class RestoreRehearsal(
         ClusterRoles.Rehearse(
             session, updates: false,
             "Choose an earlier target, or read the data with \"pgraft restore --copy\".");
-        if (journal.Progress.Old is not null && !Layout.IsMountPoint(journal.Server.Data))
-        {
-            string trial = $"{journal.Server.Data}.pgraft-trial";
-            Files.CreateDirectory(trial);
-            Files.Delete(trial);
-        }
     }
 
     // The port is the member's, because a password file may name it.
