@@ -181,6 +181,8 @@ copy_tree() {
     cp -r "$top"/{src,shim,build,Makefile,PgRaft.sln,global.json,.editorconfig,pgraft.control} "$work/"
     mkdir "$work/tests" "$work/guards"
     cp -r "$top/tests/Directory.Build.props" "$top"/tests/PgRaft.* "$top/tests/abi" "$work/tests/"
+    mkdir "$work/artifacts"
+    [[ ! -d $top/artifacts/tools ]] || ln -s "$top/artifacts/tools" "$work/artifacts/tools"
 }
 
 # Style is not the question here: a guard taken out may leave something unused. Unsafe code is
@@ -235,7 +237,7 @@ put_back() {
     done
 }
 
-# Guards of the shim are tested on real servers, whose user must reach them.
+# Guards of the shim and of the program are tested on real servers, whose user must reach them.
 stage_servers() {
     chmod a+rx "$work"
     PGRAFT_STAGE=$work/stage "$top/build/stage.sh" >"$work/bindir" 2>"$work/build.log" ||
@@ -249,6 +251,12 @@ build_library_of() {
     if [[ $project == shim ]]; then
         PGRAFT_CPPFLAGS=-w make -C "$work" -j "$(nproc)" shim >"$work/build.log" 2>&1 &&
             cp "$work"/artifacts/shim/*/pgraft.so "$2/"
+    elif [[ $project == PgRaft.Cli ]]; then
+        # Some tests call the program's classes, and the others run it.
+        build "src/$project" && cp "$(output_of "src/$project")/pgraft.dll" "$2/" &&
+            dotnet publish "$work/src/$project" -c Debug --use-current-runtime -o "$work/program" -v q \
+                -p:TreatWarningsAsErrors=false -p:RunAnalyzers=false >"$work/build.log" 2>&1 &&
+            cp "$work/program/pgraft" "$2/"
     else
         build "src/$project" && cp "$(output_of "src/$project")/$project.dll" "$2/"
     fi
@@ -317,19 +325,29 @@ of_one_run() {
     done
 }
 
+# file, project: where the tests of that project find a file of that name.
+place_of() {
+    case ${1##*/} in
+        pgraft.so) "$PGRAFT_BINDIR/pg_config" --pkglibdir ;;
+        pgraft) printf '%s' "$PGRAFT_BINDIR" ;;
+        *) output_of "tests/$2" ;;
+    esac
+}
+
 # Whether a test passes without a guard.
 passes_without() {
     local guard=$1 test=$2 project output kept outcome=0
     project=$(project_of "$test")
-    output=$(output_of "tests/$project")
-    [[ ! -f $work/guards/$guard/pgraft.so ]] || output=$("$PGRAFT_BINDIR/pg_config" --pkglibdir)
     mkdir "$work/kept"
     for kept in "$work/guards/$guard"/*; do
-        cp "$output/${kept##*/}" "$work/kept/"
+        output=$(place_of "$kept" "$project")
+        mv "$output/${kept##*/}" "$work/kept/"
         cp "$kept" "$output/"
     done
     run_tests "$project" "$(filter_of "$test")" "*.${test#*/}" || outcome=1
-    cp "$work/kept"/* "$output/"
+    for kept in "$work/kept"/*; do
+        mv "$kept" "$(place_of "$kept" "$project")/"
+    done
     rm -r "$work/kept"
     return "$outcome"
 }
@@ -383,7 +401,7 @@ build_all() {
     local i
     copy_tree
     build_tests "${chosen_tests[@]}"
-    [[ ${chosen_tests[*]} != *PgRaft.Cluster.Tests/* ]] || stage_servers
+    [[ ! ${chosen_tests[*]} =~ PgRaft\.(Cluster|Cli)\.Tests/ ]] || stage_servers
     cp "$top/tests/mutations/mutations.txt" "$work/"
     for i in "${guards[@]}"; do
         build_without "$i"
