@@ -23,6 +23,7 @@ public abstract class LivedInTest : BackupTest
         ALTER ROLE CURRENT_USER SET bytea_output = escape;
         ALTER DATABASE postgres SET datestyle = 'German';
         ALTER DATABASE template1 SET default_transaction_read_only = on;
+        CREATE PUBLICATION everything FOR ALL TABLES;
         ALTER TABLE t SET TABLESPACE space, REPLICA IDENTITY FULL
         """;
 
@@ -63,11 +64,7 @@ public abstract class LivedInTest : BackupTest
     {
         string[] extensions = await FindExtensionsAsync();
         Preloaded = string.Join(',', extensions);
-        string passwords = $"{await TestRun.NewDirectoryAsync("home")}/pgpass";
-        await Command.TryRunAsServerUserAsync(
-            "sh", "-c",
-            $"umask 077; echo '*:*:*:{TestRun.SuperUser}:{Site.Password}' >{passwords}");
-        HostVariables = [$"PGPASSFILE={passwords}"];
+        HostVariables = [$"PGPASSWORD={Site.Password}"];
         var site = await NewHostAsync();
         await site.CreateDatabaseAsync(isLikeDebian: true, isNew: true, settings: $"""
             unix_socket_directories = '{site.Root}, @pgraft'
@@ -81,7 +78,6 @@ public abstract class LivedInTest : BackupTest
             """);
         await site.SqlAsync(
             $"CREATE TABLESPACE space LOCATION '{await TestRun.NewDirectoryAsync("space")}'");
-        await site.SqlInAsync("template1", "CREATE PUBLICATION everything FOR ALL TABLES");
         string follows = await site.SqlAsync(
             "SELECT ', failover => true' FROM pg_settings WHERE name = 'sync_replication_slots'");
         await site.SqlAsync(

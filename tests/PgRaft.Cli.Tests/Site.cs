@@ -186,7 +186,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     public Task PgCtlAsync(params string[] arguments) => Command.RunAsync(
         "env",
         [
-            "STARTED_BY=hand", .. Variables.Where(v => v.Split('=')[0] == "PGPASSFILE"), .. OnHost,
+            "STARTED_BY=hand", .. OnHost,
             .. TestRun.IsRoot ? (string[])["runuser", "-u", TestRun.ServerUser, "--"] : [],
             $"{TestRun.BinDirectory}/pg_ctl", "-s", "-D", Config, "-l", $"{root}/log",
             .. arguments,
