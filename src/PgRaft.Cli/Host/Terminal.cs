@@ -22,8 +22,9 @@ internal static class Terminal
     /// pipe each. Call this at the start, because a closed terminal looks like none.</summary>
     public static bool HasPerson(bool isJson)
     {
-        static string? Pipe(int file) => new FileInfo($"/proc/self/fd/{file}").LinkTarget is
-            { } name && name.Split(':')[0] is "pipe" or "socket" ? name : null;
+        static string? Pipe(int file) =>
+            new FileInfo($"/proc/self/fd/{file}").LinkTarget is { } name
+                && name.Split(':')[0] is "pipe" or "socket" ? name : null;
         return !Console.IsInputRedirected && !(isJson && Console.IsOutputRedirected)
             && (!Console.IsErrorRedirected || (Processes.IsInForeground
                 && (Pipe(1) is null || Pipe(2) is null || Pipe(1) == Pipe(2))));
