@@ -11,7 +11,8 @@ internal static partial class CHeader
 
     public static string Root { get; } = FindRoot();
 
-    public static string Text { get; } = File.ReadAllText(Path.Combine(Root, "shim/pgraft_abi.h"));
+    public static string Text { get; } = File.ReadAllText(Path.Combine(Root, "shim/pgraft_abi.h"))
+        + File.ReadAllText(Path.Combine(Root, "shim/pgraft_protocol.h"));
 
     /// <summary>Lines of the layout program: "struct NAME SIZE", "NAME.FIELD OFFSET SIZE",
     /// "CONSTANT VALUE".</summary>

@@ -1,0 +1,91 @@
+/*
+ * pgraft_protocol.h
+ *	  The numbers of the protocol between a backend and the core, on the request socket.
+ *
+ * It is a part of the contract in pgraft_abi.h, whose rules hold for it too.
+ */
+#ifndef PGRAFT_PROTOCOL_H
+#define PGRAFT_PROTOCOL_H
+
+/*
+ * Request codes of the socket protocol (formats.md gives arguments and
+ * results).
+ */
+typedef enum PgraftRequestCode
+{
+	PGRAFT_REQ_INIT = 1,
+	PGRAFT_REQ_ADD_NODE = 2,
+	PGRAFT_REQ_REMOVE_NODE = 3,
+	PGRAFT_REQ_GET_NODES = 4,
+	PGRAFT_REQ_TEST = 5,
+	PGRAFT_REQ_SET_DEBUG = 6,
+	PGRAFT_REQ_TRANSFER_LEADERSHIP = 7,
+	PGRAFT_REQ_UPDATE_NODE = 8,
+	PGRAFT_REQ_HEALTH = 9,
+	PGRAFT_REQ_LOG_APPEND = 10,
+	PGRAFT_REQ_LOG_WAIT_COMMIT = 11,
+	PGRAFT_REQ_LOG_WAIT_APPLY = 12,
+	PGRAFT_REQ_LOG_GET_ENTRY = 13,
+	PGRAFT_REQ_LOG_GET_STATS = 14,
+	PGRAFT_REQ_LOG_GET_REPLICATION = 15,
+	PGRAFT_REQ_LOG_SYNC = 16,
+	PGRAFT_REQ_ENDPOINT_STATUS = 17,
+	PGRAFT_REQ_HISTORY = 18,
+	PGRAFT_REQ_KV_PUT = 20,
+	PGRAFT_REQ_KV_GET = 21,
+	PGRAFT_REQ_KV_DELETE = 22,
+	PGRAFT_REQ_KV_EXISTS = 23,
+	PGRAFT_REQ_KV_LIST_KEYS = 24,
+	PGRAFT_REQ_KV_GET_STATS = 25,
+	PGRAFT_REQ_KV_CAS = 26,
+	PGRAFT_REQ_KV_GET_ENTRY = 27,
+	PGRAFT_REQ_SNAPSHOT = 30,
+	PGRAFT_REQ_BACKUP = 31,
+	PGRAFT_REQ_RECOVER_CLUSTER = 32,
+	PGRAFT_REQ_FINDINGS = 33,
+	PGRAFT_REQ_RESTORE = 34,
+	PGRAFT_REQ_BACKUP_INFO = 35,
+	PGRAFT_REQ_DATABASE_REPORT = 40,	/* from one member to the leader */
+	PGRAFT_REQ_DATABASE = 41,
+	PGRAFT_REQ_SWITCHOVER = 42,
+	PGRAFT_REQ_FAILOVER = 43,
+	PGRAFT_REQ_MAINTENANCE = 44,
+	PGRAFT_REQ_SET_FAILOVER = 45,
+	PGRAFT_REQ_DETACH = 46,
+	PGRAFT_REQ_GET_FAILOVER = 47,
+	PGRAFT_REQ_UPSTREAMS = 48,	/* how to connect to the other servers */
+	PGRAFT_REQ_UPSTREAM_RESULTS = 49,	/* what came of that */
+	PGRAFT_REQ_DATABASE_STATUS = 50,
+	PGRAFT_REQ_FAILOVER_HISTORY = 51,
+	PGRAFT_REQ_ZONES = 52,
+	PGRAFT_REQ_SET_CONFIG = 53,
+	PGRAFT_REQ_CONFIG = 54,
+	PGRAFT_REQ_CONFIG_STATUS = 55,
+	PGRAFT_REQ_BEGIN_RESTART = 56,
+	PGRAFT_REQ_RESTART = 57,
+	PGRAFT_REQ_ADD_REPLICA = 58,
+	PGRAFT_REQ_WHY_NEEDED = 59,
+	PGRAFT_REQ_CHANGE_LOGIN_RULES = 60,
+	PGRAFT_REQ_SET_LOGIN_RULES = 61,	/* from one member to the leader */
+	PGRAFT_REQ_LOGIN_RULES = 62,
+	PGRAFT_REQ_LOGIN_RULES_STATUS = 63,
+	PGRAFT_REQ_READ_INSPECTION = 64,
+	PGRAFT_REQ_RECORDS = 65,
+	PGRAFT_REQ_SET_RECORD = 66,
+	PGRAFT_REQ_GENERATION = 67
+} PgraftRequestCode;
+
+/* Type tags of values in requests and responses. */
+typedef enum PgraftValueTag
+{
+	PGRAFT_VALUE_NULL = 0,
+	PGRAFT_VALUE_BOOL = 1,		/* 1 byte, 0 or 1 */
+	PGRAFT_VALUE_INT32 = 2,		/* 4 bytes, little-endian */
+	PGRAFT_VALUE_INT64 = 3,		/* 8 bytes, little-endian */
+	PGRAFT_VALUE_TEXT = 4		/* uint32 length, then bytes (UTF-8, no NUL) */
+} PgraftValueTag;
+
+/* Largest frame either side accepts, in bytes. */
+#define PGRAFT_MAX_FRAME_BYTES		(64u * 1024u * 1024u)
+
+#endif							/* PGRAFT_PROTOCOL_H */
