@@ -319,10 +319,13 @@ BEGIN
 	IF grants IS NOT NULL THEN
 		EXECUTE grants;
 
-		-- Else they would count as the extension's own, and pg_dump would leave them out.
-		DELETE FROM pg_init_privs WHERE (classoid, objoid) IN (
+		-- Else they would count as the extension's own, and pg_dump would leave them out.  From
+		-- PostgreSQL 17 on, such an entry also keeps its role from being dropped.
+		WITH gone AS (DELETE FROM pg_init_privs WHERE (classoid, objoid) IN (
 			('pg_class'::regclass::oid, 'pgraft.backup_plan'::regclass::oid),
-			('pg_proc'::regclass::oid, 'pgraft.get_backup_plan()'::regprocedure::oid));
+			('pg_proc'::regclass::oid, 'pgraft.get_backup_plan()'::regprocedure::oid)) RETURNING classoid, objoid)
+		DELETE FROM pg_shdepend WHERE deptype = 'i' AND (classid, objid) IN (TABLE gone)
+			AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database());
 	END IF;
 	IF plan <> '' THEN
 		PERFORM pgraft.set_record('backup/plan'::text, NULL::bigint, plan, NULL::text);
