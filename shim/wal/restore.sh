@@ -36,6 +36,8 @@ kill_below()
 (
     children=''
     for list in /proc/"$1"/task/*/children; do
+        # If the process has just ended, nothing is read, and the caller's list must not count.
+        some=''
         read -r some <"$list"
         children="$children${some:+ $some}"
     done
