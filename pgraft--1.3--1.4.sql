@@ -159,8 +159,6 @@ BEGIN
 END
 $$;
 
--- Operations
-
 -- Tasks, jobs and backups
 
 -- A member has another host do something by naming one of the program's tasks (HostTasks.cs).  A log may
@@ -318,14 +316,6 @@ BEGIN
 	GRANT SELECT ON pgraft.backup_plan TO pgraft_monitor;
 	IF grants IS NOT NULL THEN
 		EXECUTE grants;
-
-		-- Else they would count as the extension's own, and pg_dump would leave them out.  From
-		-- PostgreSQL 17 on, such an entry also keeps its role from being dropped.
-		WITH gone AS (DELETE FROM pg_init_privs WHERE (classoid, objoid) IN (
-			('pg_class'::regclass::oid, 'pgraft.backup_plan'::regclass::oid),
-			('pg_proc'::regclass::oid, 'pgraft.get_backup_plan()'::regprocedure::oid)) RETURNING classoid, objoid)
-		DELETE FROM pg_shdepend WHERE deptype = 'i' AND (classid, objid) IN (TABLE gone)
-			AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database());
 	END IF;
 	IF plan <> '' THEN
 		PERFORM pgraft.set_record('backup/plan'::text, NULL::bigint, plan, NULL::text);
@@ -443,3 +433,20 @@ CREATE OR REPLACE VIEW pgraft.poolers AS
 			WHEN 't' THEN true WHEN 'f' THEN false END
 		FROM pg_catalog.pg_roles WHERE rolname::text = 'pgraft_'::text || p.name) AS keeps_prepared
 	FROM pgraft.get_poolers() p;
+
+-- The grants that were copied above for users' roles must not count as the extension's own, or pg_dump would
+-- leave them out.  Such an entry also breaks pg_upgrade once its role is dropped, and from PostgreSQL 17 on
+-- keeps the role from being dropped.
+
+WITH copied (classoid, objoid, owner) AS (
+	SELECT tableoid, oid, relowner FROM pg_class WHERE oid = 'pgraft.backup_plan'::regclass
+	UNION ALL
+	SELECT tableoid, oid, proowner FROM pg_proc
+	WHERE pronamespace = 'pgraft'::regnamespace AND proname ~ '^get_(coded_|backup_plan)'),
+gone AS (
+	DELETE FROM pg_init_privs WHERE (classoid, objoid) IN (
+		SELECT classoid, objoid FROM copied JOIN pg_init_privs USING (classoid, objoid), aclexplode(initprivs)
+		WHERE grantee NOT IN (owner, 'pgraft_monitor'::regrole::oid, 'pg_read_all_data'::regrole::oid))
+	RETURNING classoid, objoid)
+DELETE FROM pg_shdepend WHERE deptype = 'i' AND (classid, objid) IN (TABLE gone)
+	AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database());

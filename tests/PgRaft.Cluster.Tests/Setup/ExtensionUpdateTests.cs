@@ -46,5 +46,11 @@ public sealed class ExtensionUpdateTests : ServerTest
                 has_function_privilege('the watcher', 'pgraft.get_failover_state()', 'EXECUTE'),
                 has_function_privilege('the watcher', 'pgraft.get_database()', 'EXECUTE')
             """));
+
+        // A dump has only the grants that do not count as the extension's own.
+        Assert.Equal(["get_coded_cluster|"], await server.RowsAsync("""
+            SELECT proname, initprivs::text FROM pg_proc LEFT JOIN pg_init_privs ON objoid = oid
+            WHERE proname ~ '^get_coded' AND has_function_privilege('the watcher', oid, 'EXECUTE')
+            """));
     }
 }
