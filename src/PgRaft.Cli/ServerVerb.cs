@@ -6,6 +6,7 @@
 // The 1 is the version of this interface. A running server keeps its library when a package is
 // upgraded, so a later release must still answer "1 check".
 // Threading: one thread. Failure: a status other than 0; the postmaster runs it again.
+using System.Text.Json;
 using PgRaft.Cli.Commands;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
@@ -32,7 +33,7 @@ internal static class ServerVerb
             string? refusal = words switch
             {
                 [_, _, "1", "check", ..] => new Layout(settings, new(settings)).FindObstacle(),
-                [_, _, "1", "rejoin", ..] => new RejoinTask(settings).Run(),
+                [_, _, "1", "rejoin", ..] => Rejoin(settings),
                 _ => throw OfOtherRelease(),
             };
             Libc.WriteAll(
@@ -49,6 +50,22 @@ internal static class ServerVerb
                 e is IOException or CommandException ? e.Message : $"internal error: {e}");
             return ExitCode.Failed;
         }
+    }
+
+    // No job runs while the server is down, and a rotation may have changed the password.
+    private static string? Rejoin(TaskSettings settings)
+    {
+        try
+        {
+            string data = Libc.RealPath(settings.Data);
+            new RotatingHost(new(data, data), new(isJson: false)).FollowPassword();
+        }
+        catch (Exception e) when (e is CommandException or IOException or JsonException)
+        {
+            ServerLog.Write(e.Message);
+        }
+
+        return new RejoinTask(settings).Run();
     }
 
     private static IOException OfOtherRelease() =>

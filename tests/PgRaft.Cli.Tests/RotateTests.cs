@@ -95,6 +95,38 @@ public sealed class RotateTests : BackupTest
     }
 
     [Fact]
+    public async Task A_standby_that_has_missed_the_new_password_follows_the_next_primary()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var (second, third) = (await JoinAsync(invitation), await JoinAsync(invitation));
+        var old = LoginOf(first);
+        await first.AwaitHealthyAsync();
+        await first.SqlAsync("SELECT pgraft_maintenance('10 min')");
+
+        // The rotation stops at the change of the password, which is taken back and made again.
+        await third.SqlAsync("SELECT pg_wal_replay_pause()");
+        await first.AwaitAsync(5, "node 3 has not replayed", "rotate", "--timeout", "1s");
+        await first.SqlAsync(
+            $"ALTER ROLE pgraft_replicator PASSWORD '{ReplicationLogin.VerifierOf(old.Password)}'");
+        await Poll.UntilAsync(
+            "all go back to the old password, as after a failover that has lost the change",
+            () => LoginOf(first) == old && LoginOf(second) == old && LoginOf(third) == old,
+            TimeSpan.FromSeconds(90));
+        await third.CrashAsync();
+        await first.SqlAsync("SELECT pgraft.rotate('password')");
+        await first.SqlAsync("INSERT INTO t VALUES (2); SELECT pgraft_maintenance()");
+        await first.CrashAsync();
+        await third.PgCtlAsync("start");
+
+        await Poll.UntilAsync(
+            "the third follows the second", () => third.TrySqlAsync("SELECT sum(i) FROM t"),
+            sum => sum == "3", TimeSpan.FromSeconds(90));
+        await first.PgCtlAsync("start");
+        await second.AwaitHealthyAsync();
+        await third.ExpectAsync(0, "The rotation has finished", "rotate");
+    }
+
+    [Fact]
     [Trait("Category", "long")]
     public async Task Read_replicas_take_part_and_two_witnesses_wait_for_each_other()
     {

@@ -73,29 +73,20 @@ internal sealed class RotatingHost(LocalServer host, Output output)
         Reach(wanted);
     }
 
-    /// <summary>Stores the new password on this host if the database already has it. Each
-    /// inspection calls this: if the command was interrupted just after it had changed the
-    /// password, this server could otherwise follow no new primary.</summary>
+    /// <summary>Stores whichever of the two passwords the primary takes. Until all servers have
+    /// replayed the change, a failover may lead to a primary with either, and may end the command
+    /// with its host. So each server does this for itself.</summary>
     public void FollowPassword()
     {
-        if (Pending is not { Stage: RotationStage.Prepared } pending)
+        if (Pending is { Stage: RotationStage.Prepared } pending
+            && new ClusterAccess(host, output) is var cluster
+            && PrimaryPassword.Find(cluster, pending) is { } login && login != cluster.Login)
         {
-            return;
-        }
-
-        try
-        {
-            using var local = Session.OpenLocal(host, Session.Patient);
-            if (local.IsTrue(
-                "(SELECT rolpassword = $2 FROM pg_authid WHERE rolname = $1)",
-                ReplicationLogin.Role, pending.Verifier))
+            using var exclusive = Lock();
+            if (Pending is { Stage: RotationStage.Prepared } still && still.Id == pending.Id)
             {
-                Advance(pending with { Stage = RotationStage.HasPassword });
+                Store(login);
             }
-        }
-        catch (CommandException)
-        {
-            // The inspection tells why the server cannot be asked.
         }
     }
 
@@ -150,9 +141,7 @@ internal sealed class RotatingHost(LocalServer host, Output output)
                 Reload();
                 break;
             case RotationStage.HasPassword when !host.HasNoServer:
-                Files.Edit(host.PasswordFile, text =>
-                    new ReplicationLogin(secrets.Password).PasswordLine + string.Join(
-                        '\n', text.Split('\n').Where(l => ReplicationLogin.Parse(l) is null)));
+                Store(new(secrets.Password));
                 break;
             case RotationStage.Switched:
                 SwitchCertificate(secrets);
@@ -169,6 +158,10 @@ internal sealed class RotatingHost(LocalServer host, Output output)
                 break;
         }
     }
+
+    private void Store(ReplicationLogin login) => Files.Edit(host.PasswordFile, text =>
+        login.PasswordLine
+        + string.Join('\n', text.Split('\n').Where(line => ReplicationLogin.Parse(line) is null)));
 
     // The authority that signs is the first in its file.
     private void SwitchCertificate(NewSecrets secrets)

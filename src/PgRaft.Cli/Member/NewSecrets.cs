@@ -15,10 +15,11 @@ internal enum RotationStage
     /// may still replace them.</summary>
     Drafted,
 
-    /// <summary>The host also accepts the new secret and the new authority.</summary>
+    /// <summary>The host also accepts the new secret and the new authority. It logs in with
+    /// whichever password the primary takes.</summary>
     Prepared,
 
-    /// <summary>The host logs in with the new password.</summary>
+    /// <summary>All servers have replayed the new password, and the host logs in with it.</summary>
     HasPassword,
 
     /// <summary>No server has a session that logged in with the old password, or an old token. From

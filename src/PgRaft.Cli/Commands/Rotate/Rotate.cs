@@ -43,7 +43,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
         }
 
         var servers = new RotatingServers(
-            () => new(host, output), secrets, options.StallLimit, output);
+            Access, secrets, options.StallLimit, output);
         return Continuable(() =>
         {
             if (Prepare(servers, ownId).All(state => state.StageIn(secrets) < RotationStage.Closed))
@@ -120,6 +120,17 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
                 "The old secrets may still be valid. Correct that, or remove a node that is lost, "
                     + "and run the same command again.");
         }
+    }
+
+    // If this host's server is down, no job keeps its password file right.
+    private ClusterAccess Access()
+    {
+        if (host.Postmaster is null)
+        {
+            _host.FollowPassword();
+        }
+
+        return new(host, output);
     }
 
     // Returns a sentence that names the witnesses without the new secrets, or null if there are

@@ -81,8 +81,12 @@ internal sealed class RotatingServers(
     {
         // A failover may lose the change, so all of this is repeated if a part fails.
         ChangePassword();
-        Advance(RotationStage.HasPassword);
         var servers = Servers();
+
+        // Until no failover can lose it any more, the servers find the primary's password
+        // themselves (RotatingHost.FollowPassword).
+        Array.ForEach(servers, server => OpenWithNewPassword(server)?.Dispose());
+        Advance(RotationStage.HasPassword);
         foreach (var server in servers)
         {
             using var session = OpenWithNewPassword(server);
