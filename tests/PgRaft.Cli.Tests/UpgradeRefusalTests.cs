@@ -31,11 +31,13 @@ public sealed class UpgradeRefusalTests : ProgramTest
         await BeforeAnUpgradeAsync(invitation);
         await AfterAnUpgradeAsync(other);
         await LeaveAsync(_plan, "Founding");
+        await RefusesAsync("without this host's upgrade", "status");
         await RefusesAsync("would be a second primary", "upgrade", "--to", $"{now.Major}");
         await LeaveAsync(_plan with { Task = UpgradeTask.Back }, "Inviting");
         await RefusesAsync("would be a second primary", "upgrade", "--back");
         await LeaveAsync(_plan, "Upgrading");
         await RefusesAsync("would be a second primary", "undo");
+        await AfterACutRestoreAsync(other);
         Assert.True(_missed is [], string.Join('\n', _missed));
 
         // The data of a host that has left its cluster can be cleaned up.
@@ -74,6 +76,18 @@ public sealed class UpgradeRefusalTests : ProgramTest
         await _site.CrashAsync();
         await RefusesAsync("no member of a cluster answers", "upgrade", "--finish");
         await RefusesAsync("the upgraded cluster still runs", "upgrade", "--back");
+    }
+
+    private async Task AfterACutRestoreAsync(Site other)
+    {
+        new Journal(new(_site.Data, _site.Config), _member, new()
+        {
+            Verb = Restore.Verb,
+            OldServers = new() { [2] = new(other.Address, other.Port) },
+            Restore = new(new("label", 1, null, null, null, null), null, true, true, []),
+        }).Enter("Founding");
+        await Command.GiveToServerUserAsync(_site.Home);
+        await RefusesAsync("would be a second primary", "restore");
     }
 
     // All refusals are tried, so that one run shows each that is missing.

@@ -62,7 +62,7 @@ internal sealed record Progress
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsRewind { get; init; }
 
-    /// <summary>In a recovery on a read replica: the other servers of the old generation.</summary>
+    /// <summary>In a restore, or a recovery on a read replica: the old servers.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Dictionary<int, Endpoint>? OldServers { get; init; }
 

@@ -93,6 +93,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         else
         {
             journal.RequireSame(Verb, options);
+            new Restore(journal, options, output).RequireNoSuccessor();
             output.Step("Restore", $"continues with {journal.Progress.Restore!.Recovery.Text}");
         }
 
@@ -178,6 +179,21 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             $"{Plan.Recovery.Timeline:X8}") == false)
         {
             throw new CommandException(ExitCode.Refused, "the primary has changed meanwhile");
+        }
+    }
+
+    // Since the interruption the old members may have returned, or another host may have restored.
+    private void RequireNoSuccessor()
+    {
+        var own = Membership.Member;
+        var cluster = new ClusterAccess(Server, Output);
+        if (Progress.Stage != "Inviting")
+        {
+            RestorePlan.RequireSilence(Plan.Lost.Where(lost => lost.Host != own.Address));
+            Rivals.Ask(
+                (Progress.OldServers ?? []).Where(s => s.Key != own.NodeId).Select(s => s.Value),
+                cluster, [ReplicationLogin.Parse(Files.Read($"{OldFiles}/{Secrets.Password}"))])
+                .RequireNone(Output, "pgraft join HOST --token TOKEN --replace");
         }
     }
 

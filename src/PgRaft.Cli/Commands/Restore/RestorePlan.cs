@@ -93,6 +93,7 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
             Verb = Restore.Verb,
             WasRunning = server.Postmaster is not null,
             Old = old,
+            OldServers = primary is null ? null : new ClusterAccess(server, output).SavedServers(),
             Restore = new(
                 recovery, place?.Name, earlier is not null, primary is not null, members),
         });

@@ -107,7 +107,11 @@ internal sealed class Status(ClusterAccess cluster, Output output)
     }
 
     private string? FindUnfinished(bool isRemoved) =>
-        Unfinished.On(cluster.Server).FirstOrDefault() is { } begun
+        UpgradeOperation.Read(cluster.Server) is { } upgrade
+        && UpgradeOperation.Continue(upgrade, null!, output).FindRivals().Running is [var rival, ..]
+            ? $"The cluster has begun again at {rival}, without this host's upgrade. Get a token "
+                + $"there, and run \"{UpgradeProgress.FollowCommand}\" here."
+            : Unfinished.On(cluster.Server).FirstOrDefault() is { } begun
             ? $"\"{begun.Command}\" has not finished on this host. Unless it is still running, run "
                 + $"it {begun.Ways}"
             : isRemoved && HostTrial.FindBeginning(cluster.Server) is { } time
