@@ -29,6 +29,12 @@ public sealed class RecoverRefusalTests : PoolerTest
         var (first, invitation) = await NewClusterAsync();
         var replica = await NewSiteAsync();
         await replica.ExpectAsync(0, "has joined", [.. replica.Join(invitation), "--replica"]);
+        string servers = File.ReadAllText($"{replica.Home}/raft/servers");
+        File.WriteAllText($"{replica.Home}/raft/servers", "");
+        await first.SqlAsync("SELECT pgraft_configure_failover(failover_after => '8 s')");
+        await replica.ExpectAsync(3, "node 2 hears that node 1 takes writes", "recover");
+        File.WriteAllText($"{replica.Home}/raft/servers", servers);
+
         await first.CrashAsync();
         await replica.CutAsync("setup.jsonFounding", ["recover"]);
         await first.PgCtlAsync("start");
