@@ -280,7 +280,7 @@ public sealed record DatabaseAnswer
     public bool IsRestartDue { get; init; }
 
     /// <summary>Whether the appointed server may lack acknowledged commits, which only the archive
-    /// still has: their loss was accepted, or the servers were put back from snapshots.</summary>
+    /// still has, because the servers were put back from snapshots.</summary>
     public bool MayLackCommits { get; init; }
 
     /// <summary>Whether a server can be rewound from the primary now.</summary>

@@ -32,7 +32,6 @@ public sealed class LeaderState
     private long _nextRescueMs;
     private (SyncQuorum? Quorum, ulong WalEndLsn) _measured;
     private AcceptedLoss? _acceptedLoss;
-    private long _lossEpoch;
     private bool _hasYielded;
 
     /// <summary>Begins a term. What another leader has heard, or granted, is not known here.
@@ -194,9 +193,9 @@ public sealed class LeaderState
     // Standbys cannot tell that they were put back too. That is possible only if all were down, and
     // then no member knows of the last permit. Without a quorum they need not have had the commits.
     private bool MayLackCommits(FailoverState state, long nowMs) =>
-        state.Phase == EpochPhase.Promoting && (_lossEpoch == state.Epoch
-            || (Reports[state.Quorums[^1].Primary]?.Report.IsRestored == true
-                && (_contact.SincePermitMs(nowMs) is null || state.Quorums[^1].Needed == 0)));
+        state.Phase == EpochPhase.Promoting
+        && Reports[state.Quorums[^1].Primary]?.Report.IsRestored == true
+        && (_contact.SincePermitMs(nowMs) is null || state.Quorums[^1].Needed == 0);
 
     private DatabaseAnswer OfPrimary(
         FailoverState state, DatabaseReport report, HeardReport? last, long nowMs)
@@ -250,7 +249,6 @@ public sealed class LeaderState
             _nextHandoverMs = _nextRescueMs = nowMs + HandoverPauseMs;
         }
 
-        _lossEpoch = _acceptedLoss is null ? _lossEpoch : state?.Epoch ?? 0;
         _acceptedLoss = state?.Phase == EpochPhase.Vacant ? _acceptedLoss : null;
         (_state, _stateSinceMs) = (state, nowMs);
     }

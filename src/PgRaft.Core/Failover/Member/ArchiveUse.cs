@@ -17,6 +17,7 @@ internal sealed class ArchiveUse
     private (long Epoch, long AtMs) _streamed;
     private (DatabaseAnswer? Answer, long AtMs) _answered;
     private (long Epoch, ulong Lsn, long AtMs) _replayed;
+    private long _lackingEpoch;
 
     /// <summary>Whether the primary has removed the WAL that the standby needs next.</summary>
     public static bool IsBehindPrimarysWal(in Turn turn) =>
@@ -54,8 +55,17 @@ internal sealed class ArchiveUse
                 ((turn.State.Epoch, turn.Server.ReplayedLsn, turn.NowMs), false);
         }
 
-        return !isGivenUp && (turn.Answer.MayLackCommits || memberCount == 1);
+        // The next leader may not know what this one has said.
+        _lackingEpoch = turn.Answer.MayLackCommits ? turn.State.Epoch : _lackingEpoch;
+        return !isGivenUp
+            && (_lackingEpoch == turn.State.Epoch || IsLossAccepted(turn.State)
+                || memberCount == 1);
     }
+
+    // Only AcceptedLoss gives a server the only quorum before it has been the primary.
+    private static bool IsLossAccepted(FailoverState state) =>
+        state.Quorums is [{ Needed: 0 } only] && only.Primary == state.Primary
+        && state.Events.Any(e => e.Number == state.OpenEvent && e.From != state.Primary);
 
     private static bool IsOutOfReach(int nodeId, UpstreamCheck[]? checks) =>
         checks?.Any(c => c.NodeId == nodeId && c.Reach is Reach.None or Reach.Refused) ?? false;

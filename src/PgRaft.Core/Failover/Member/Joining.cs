@@ -48,7 +48,7 @@ internal sealed class Joining(Roles roles, Draining draining)
         bool isBehind = ArchiveUse.IsBehindPrimarysWal(turn);
         if (!isBehind)
         {
-            _standing.SinceMs = Math.Max(_standing.SinceMs, turn.NowMs - (StuckMs / 2));
+            _standing.SinceMs = turn.NowMs;
         }
 
         return _isTooFarBehind = isBehind

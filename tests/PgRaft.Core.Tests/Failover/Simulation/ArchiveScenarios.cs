@@ -110,13 +110,16 @@ public sealed class ArchiveScenarios
 
         foreach (var node in cluster.Nodes.Skip(isLossAccepted ? 1 : 0))
         {
-            node.Server.PutBack(snapshots[node.Id - 1], isLossAccepted, isArchived: true);
+            node.Server.PutBack(snapshots[node.Id - 1], isNoticed: false, isArchived: true);
             node.Start();
         }
 
         if (isLossAccepted)
         {
+            // The leader that has taken the order does not see the promotion.
             cluster.FailOverWithLoss();
+            cluster.Until("one is appointed", () => cluster.State!.Phase == EpochPhase.Promoting);
+            cluster.Raft.Depose(1);
         }
 
         cluster.Settle();
