@@ -50,7 +50,13 @@ public sealed class PreviousBackupsTests : ServerTest
         await PreviousReleaseTests.UpgradeAsync(cluster, load, second);
         await PreviousReleaseTests.UpgradeAsync(cluster, load, first);
         await InsertThroughAsync(pooler, 2);
+        string saved = await Poll.UntilAsync(
+            "the settings are saved", () => SavedDigestAsync(third), digest => digest != "",
+            Patience);
         await MigrateAsync(third);
+        await Poll.UntilAsync(
+            "the repository has a state with the plan", () => SavedDigestAsync(third),
+            digest => digest != saved, Patience);
         await InsertThroughAsync(pooler, 3);
         await pooler.KillAsync();
         pooler.BinDirectory = Releases.Now;
@@ -78,6 +84,13 @@ public sealed class PreviousBackupsTests : ServerTest
         "the pooler reaches the primary",
         () => pooler.ScalarAsync<bool>($"INSERT INTO marks VALUES ({mark}) RETURNING true"),
         Patience);
+
+    private static async Task<string> SavedDigestAsync(TestServer primary)
+    {
+        await primary.ExecuteAsync("SELECT pgraft.inspect_host()");
+        string file = $"{primary.MemberDirectory}/pgbackrest/state.digest";
+        return File.Exists(file) ? await File.ReadAllTextAsync(file) : "";
+    }
 
     private static async Task MigrateAsync(TestServer primary)
     {

@@ -14,12 +14,14 @@ namespace PgRaft.Cli.Data;
 
 internal static partial class LaterState
 {
+    // The extension's version counts, because its update moves the plan into the state.
     private const string Digest = """
         hashtextextended(concat(
             ARRAY(SELECT (name, value) FROM pgraft.config ORDER BY name),
             ARRAY(SELECT (file, rule) FROM pgraft.login_rules ORDER BY file, number),
             (SELECT (mode, standbys, failover_after, max_lag_bytes) FROM pgraft.failover),
             (SELECT (repository, every, keep) FROM pgraft.backup_plan),
+            (SELECT extversion FROM pg_extension WHERE extname = 'pgraft'),
             (SELECT system_identifier FROM pg_control_system()),
             left(pg_walfile_name(pg_current_wal_lsn()), 8)), 0::bigint)
         """;

@@ -14,6 +14,9 @@ namespace PgRaft.Cli.Data;
 /// <param name="tool">It is configured for the repository.</param>
 internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
 {
+    // The next backup expires older ones, so a retention that is not known must delete nothing.
+    private const int UnknownKeepDays = 3650;
+
     private const string Shown = """
         SELECT repository, every, ceil(extract(epoch FROM keep) / 86400)::integer AS keep_days
         FROM pgraft.backup_plan
@@ -32,12 +35,12 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
         var old = local.Rows(Shown).FirstOrDefault();
         if (PlanTable.Exists(local) && BeginUpdate(local, output))
         {
-            Save(local, name, local.Rows(Shown).FirstOrDefault() ?? old);
+            Save(local, name, local.Rows(Shown).FirstOrDefault() ?? old, output);
             local.Execute("COMMIT");
         }
         else
         {
-            Save(local, name, old);
+            Save(local, name, old, output);
         }
 
         return null;
@@ -63,18 +66,28 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
         }
     }
 
-    private void Save(Session local, string? name, JsonNode? old)
+    private void Save(Session local, string? name, JsonNode? old, Output output)
     {
-        if ((name ?? (string?)old?["repository"]) is { } repository)
+        if ((name ?? (string?)old?["repository"]) is not { } repository)
         {
-            var plan = new BackupPlan(
-                new(repository, tool.Options!), tool.Program,
-                (string?)old?["every"] ?? BackupPlan.UsualEvery,
-                (int?)old?["keep_days"] ?? BackupPlan.UsualKeepDays);
-            var store = PlanStore.Of(local);
-            store.Save(plan, PlanKeys.In(server.Home));
-            store.MakeDue();
-            plan.Configure(server, local);
+            output.Step("Warning", "backups need \"pgraft backup setup --repo PLACE\" again");
+            return;
+        }
+
+        var plan = new BackupPlan(
+            new(repository, tool.Options!), tool.Program,
+            (string?)old?["every"] ?? BackupPlan.UsualEvery,
+            (int?)old?["keep_days"] ?? UnknownKeepDays);
+        var store = PlanStore.Of(local);
+        store.Save(plan, PlanKeys.In(server.Home));
+        store.MakeDue();
+        plan.Configure(server, local);
+        if (old is null)
+        {
+            output.Step(
+                "Warning",
+                "the backups' schedule was not saved. They are made daily, and all are kept, until "
+                    + "you run \"pgraft backup setup\" with --every and --keep");
         }
     }
 }
