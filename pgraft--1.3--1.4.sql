@@ -182,7 +182,8 @@ COMMENT ON FUNCTION pgraft.require_member() IS 'fails unless a member or a super
 CREATE FUNCTION pgraft.run_task(task text, request text) RETURNS text
 	LANGUAGE sql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 	SELECT pgraft.require_member();
-	SELECT pgraft.run_program(task, request);
+	-- That task signs what it is given, so only this script may ask for it.
+	SELECT pgraft.run_program(task, request) WHERE task <> 'seal-plan';
 $$;
 COMMENT ON FUNCTION pgraft.run_task(text, text) IS 'does a task on this host for another member';
 

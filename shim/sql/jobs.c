@@ -216,6 +216,12 @@ pgraft_answer_task(PG_FUNCTION_ARGS)
 	char	   *request = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	int			files[2];
 
+	/* Default privileges may have granted this function.  Its callers are SECURITY DEFINER. */
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("pgraft: only a superuser may run the program")));
+
 	/* This raises an error unless the library is preloaded, and so has its settings. */
 	(void) pgraft_worker_state(NULL);
 	files[0] = memfd_create("request", MFD_CLOEXEC);

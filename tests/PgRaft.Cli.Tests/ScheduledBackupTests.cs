@@ -94,6 +94,7 @@ public sealed class ScheduledBackupTests : BackupTest
         var site = sites[0];
         await site.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
         Assert.DoesNotContain("verify_failed", (await FiguresAsync(site)).Keys);
+        await AssertRightsAreNarrowAsync(site);
         await site.ExpectAsync(3, "\"pgraft backup end\" first", "remove", "--here");
 
         await site.ExpectAsync(0, "Backups have ended", "backup", "end");
@@ -110,6 +111,23 @@ public sealed class ScheduledBackupTests : BackupTest
         Assert.Equal(
             "t", await site.SqlAsync("SELECT restorable_from > now() - interval '1 hour' "
                 + "AND current_setting('restore_command') <> '' FROM pgraft.backup_plan"));
+    }
+
+    private static async Task AssertRightsAreNarrowAsync(Site site)
+    {
+        await site.SqlAsync("SELECT pgraft.allow_backup(true)");
+        await Poll.UntilAsync(
+            "the grants of an interrupted backup are revoked",
+            () => site.SqlAsync("""
+                SELECT has_function_privilege('pgraft_replicator', 'pg_switch_wal()', 'EXECUTE'),
+                    pgraft.inspect_host()
+                """),
+            answer => answer == "f|t", TimeSpan.FromSeconds(90));
+        Assert.Equal("t", await site.SqlAsync("SELECT pgraft.run_task('seal-plan', '{}') IS NULL"));
+        Assert.Contains("only a superuser may", await site.TrySqlAsync("""
+            GRANT EXECUTE ON FUNCTION pgraft.run_program TO pgraft_admin;
+            SET ROLE pgraft_admin; SELECT pgraft.run_program('seal-plan', '{}')
+            """));
     }
 
     // The metrics of backups after an inspection, by the rest of their names.

@@ -23,6 +23,12 @@ internal sealed class BackupRun(LocalServer server)
         FROM pgraft.backup_plan)
         """;
 
+    private const string IsAllowed = """
+        EXISTS (SELECT FROM pg_proc, aclexplode(proacl) acl
+            WHERE oid = 'pg_catalog.pg_switch_wal()'::regprocedure
+                AND acl.grantee = 'pgraft_replicator'::regrole)
+        """;
+
     public static readonly TimeSpan Limit = TimeSpan.FromDays(3);
 
     // A chain is a full backup and the incremental ones after it. Its age is limited, because
@@ -135,10 +141,13 @@ internal sealed class BackupRun(LocalServer server)
         }
     }
 
+    private static bool HasGrants(Session local) =>
+        local.IsTrue(IsAllowed) && local.MayCall("pgraft.allow_backup");
+
     // The members' role has the functions that pgBackRest calls only during a backup.
     private static void AllowBackup(Session local, bool isAllowed)
     {
-        if (!HostLogin.IsSuperuser(local))
+        if (isAllowed ? !HostLogin.IsSuperuser(local) : HasGrants(local))
         {
             local.Execute("BEGIN READ WRITE; SET LOCAL synchronous_commit = local");
             local.Value("pgraft.allow_backup($1::boolean)", isAllowed);
@@ -150,7 +159,18 @@ internal sealed class BackupRun(LocalServer server)
     {
         using var local = OpenOwn();
         BackupPlan.Require(server, local);
+        RevokeLeftovers(local);
         return local.IsTrue(Due, PlanStore.Of(local).ReadNotBefore());
+    }
+
+    // A backup that was killed leaves its grants, and so does the restore of a backup.
+    private void RevokeLeftovers(Session local)
+    {
+        using var idle = HasGrants(local) ? TryLock() : null;
+        if (idle is not null)
+        {
+            AllowBackup(local, false);
+        }
     }
 
     private StoredBackup? FindRecorded()
