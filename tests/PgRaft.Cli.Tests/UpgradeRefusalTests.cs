@@ -43,6 +43,9 @@ public sealed class UpgradeRefusalTests : ProgramTest
         // The data of a host that has left its cluster can be cleaned up.
         await LeaveAsync(_plan);
         File.Delete($"{_site.Home}/setup.json");
+        await _site.ExpectAsync(3, "has not joined", "upgrade", "--finish");
+        Finish.NoteRemoval(new(_site.Data, _site.Config), _member);
+        await Command.GiveToServerUserAsync(_site.Home);
         await _site.ExpectAsync(0, "is deleted", "upgrade", "--finish");
         Assert.Empty(_site.OldData);
     }

@@ -32,7 +32,11 @@ internal static class Sparing
     /// date, which passes.</summary>
     public static void Remove(Session session, int nodeId, Output output) => Wait.WhileRefused(
         output, () => RoleOf(session, nodeId) != "primary",
-        () => session.Value($"{session.Schema}.pgraft_remove_node($1::integer)", nodeId));
+        () =>
+        {
+            NodeIds.Remember(session);
+            session.Value($"{session.Schema}.pgraft_remove_node($1::integer)", nodeId);
+        });
 
     /// <summary>Returns the reason as a clause, or null if the server can be stopped now.</summary>
     public static string? WhyNeeded(Session session, int nodeId)

@@ -222,12 +222,14 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         }
     }
 
+    // A server that has told its position is never taken for silent: it may have later commits.
     private JsonObject? TryAsk(Endpoint server)
     {
+        JsonObject? position = null;
         try
         {
             using var session = cluster.Login!.Open(server, Session.Brief);
-            var position = PositionOf(session);
+            position = PositionOf(session);
             if (!(bool)position["has_majority"]!)
             {
                 RequireNoPrimary(session);
@@ -235,7 +237,8 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
 
             return position;
         }
-        catch (CommandException e) when (e.Code is ExitCode.Unavailable or ExitCode.Unfinished)
+        catch (CommandException e) when (position is null
+            && e.Code is ExitCode.Unavailable or ExitCode.Unfinished)
         {
             return null;
         }

@@ -33,6 +33,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         }
 
         new Runner(new Removal(journal, options, output)).Complete();
+        Finish.NoteRemoval(server, journal.Membership);
         SetupLock.Clear(server);
         output.Result(
             new JsonObject { ["removed"] = journal.Membership.Member.NodeId },

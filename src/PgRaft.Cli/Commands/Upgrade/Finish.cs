@@ -2,7 +2,6 @@
 // Threading: one thread. Failure: CommandException; see Runner.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
-using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Cli.Steps;
@@ -58,6 +57,18 @@ internal sealed class Finish(Journal journal, SetupOptions options, Output outpu
         return ExitCode.Done;
     }
 
+    /// <summary>Notes which database this host had when it left its cluster, so that the old data
+    /// can still be deleted.</summary>
+    public static void NoteRemoval(LocalServer server, Membership member)
+    {
+        if (Read(server)?.Progress.Upgrade?.New.Major == member.Major)
+        {
+            Files.WritePrivate(RemovedOf(server), member.SystemId);
+        }
+    }
+
+    private static string RemovedOf(LocalServer server) => $"{Sides.DirectoryOf(server)}/removed";
+
     // Checks that the old data may be deleted. It may be the last copy that works, or the directory
     // may have been given other data since the upgrade.
     private void RequireUpgraded()
@@ -71,9 +82,8 @@ internal sealed class Finish(Journal journal, SetupOptions options, Output outpu
         // "pgraft remove --here" deletes the member's journal, and leaves its data.
         var present = Journal.Read(Plan.New.Server);
         bool hasJoined = present is null
-            ? Plan.New.Server.Major == Plan.New.Major
-                && Plan.New.Installation.SystemId(Plan.New.Data) is not null
-                && new UnusedCluster(Plan.New.Installation).WhyUsed(Plan.New.Server) is not null
+            ? Files.TryRead(RemovedOf(Plan.Old.Server)) is { } removed
+                && Plan.New.Installation.SystemId(Plan.New.Data) == removed
             : present.Progress.IsDone && present.Membership.Major == Plan.New.Major;
         (string Problem, string Hint)? obstacle =
             !hasJoined
