@@ -173,6 +173,21 @@ public sealed class RestoreTests : LivedInTest
         Assert.Empty(Directory.GetFiles(Repo, "*.history", SearchOption.AllDirectories));
     }
 
+    // Here the configuration lies in the data directory, unlike that of the lived-in cluster.
+    [Fact]
+    public async Task A_member_that_has_lost_its_data_directory_is_restored()
+    {
+        var (sites, _) = await StartAsync(1, Archives);
+        await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await sites[0].CrashAsync();
+        Directory.Delete(sites[0].Data, recursive: true);
+
+        await sites[0].ExpectAsync(0, "this server alone", "restore");
+
+        await InsertAsync(sites[0], 2);
+        Assert.Equal("1 2", await RowsAsync(sites[0]));
+    }
+
     [Theory]
     [Trait("Category", "long")]
     [InlineData("a new host")]

@@ -273,6 +273,13 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
                 },
                 Configuration);
         }
+        else if (!Configuration.IsInstalled)
+        {
+            Control.Stop();
+            Configuration.RemoveSettings();
+            Configuration.Install(Configuration.Saved, Membership.Rules, Output);
+            Output.Step("Warning", "pgraft.conf is as at the setup: repeat your later changes");
+        }
 
         new RestoredPlan(Server, Tool).Prepare();
         Control.Start();

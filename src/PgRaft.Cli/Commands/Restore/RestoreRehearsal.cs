@@ -12,7 +12,9 @@ namespace PgRaft.Cli.Commands;
 internal sealed class RestoreRehearsal(
     Journal journal, RestoredCopy copy, Configuration configuration)
 {
-    private bool WasMember => journal.Progress.Restore!.WasMember;
+    // A member can have lost its configuration together with its data directory.
+    private bool HasOwnFiles =>
+        journal.Progress.Restore!.WasMember && Files.Exists(configuration.MainFile);
 
     /// <summary>Leaves the copy running.</summary>
     public void Run()
@@ -50,7 +52,7 @@ internal sealed class RestoreRehearsal(
     // A member keeps its own files, and a new host gets those of the backup.
     private (string, string?) FileOf(string setting, byte[] saved)
     {
-        if (WasMember)
+        if (HasOwnFiles)
         {
             return (setting, configuration.Current(setting));
         }
@@ -63,7 +65,7 @@ internal sealed class RestoreRehearsal(
 
     private void RequireLibraries(Enrollment saved)
     {
-        string? needed = WasMember
+        string? needed = HasOwnFiles
             ? configuration.Current(Libraries.Setting)
             : saved.Settings.GetValueOrDefault(Libraries.Setting);
         if (Libraries.OfUser(needed).FirstOrDefault(copy.Preloaded.Missing.Contains) is { } name)
