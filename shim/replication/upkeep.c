@@ -124,7 +124,13 @@ static void
 tend_member_slots(void)
 {
 	static int64 next_ms = 0;
+	static XLogSegNo last_removed = 0;
+	XLogSegNo	removed = XLogGetLastRemovedSegno();
 
+	/* A standby turns to the archive only when it knows that its WAL was removed. */
+	if (removed != last_removed)
+		oldest_wal = Max(oldest_wal, (removed + 1) * wal_segment_size);
+	last_removed = removed;
 	if (pgraft_boot_ms() < next_ms)
 		return;
 	oldest_wal = pgraft_find_unbroken_wal();
