@@ -162,6 +162,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
             using var session = Wait.Get(
                 Output, Options.StallLimit, () => Session.OpenLocal(Server, Session.Patient));
             ClusterRoles.Drop(session);
+            UsersSlots.DropOthers(session);
         }
     }
 }
