@@ -124,7 +124,14 @@ internal sealed class Turn(OperationKind kind, LocalServer server, Output output
             catch (CommandException e)
             {
                 // A host that is no longer part of the cluster has nothing to reserve there.
-                if (!isRequired || e.Code == ExitCode.Refused)
+                if (e.Code == ExitCode.Refused)
+                {
+                    _reservation!.Release(outcome: null, clearsAll: false);
+                    _reservation = null;
+                    return;
+                }
+
+                if (!isRequired)
                 {
                     break;
                 }
