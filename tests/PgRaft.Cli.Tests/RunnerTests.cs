@@ -112,6 +112,17 @@ public sealed class RunnerTests : IDisposable
         Assert.Equal(way.Contains("undo"), error.Hint!.Contains("undo"));
     }
 
+    [Fact]
+    public void A_rehearsal_does_not_finish_a_removal_whose_steps_are_done()
+    {
+        Write("remove", Progress.Done);
+        var output = new Output(isJson: false);
+        output.Rehearse();
+
+        Assert.Throws<RehearsalEndException>(() => Commands.Removal.Run(Options, Server, output));
+        Assert.Equal(Progress.Done, Stage);
+    }
+
     private void Write(string verb, string stage)
     {
         Directory.CreateDirectory(Server.Home);

@@ -106,7 +106,7 @@ internal static class OperationTable
         Steps = (journal, options, output) => new Restore(journal, options, output),
         Recording = Recording.IfPossible,
         BeginsAgain = true,
-        Overrides = [UpgradeOperation.Verb],
+        Overrides = [UpgradeOperation.Verb, Move.Verb],
     };
 
     public static readonly OperationKind Upgrade =

@@ -13,7 +13,8 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
 {
     public const string Verb = "move";
 
-    private const string Changing = "Changing";
+    /// <summary>In this step the member's files may name both addresses.</summary>
+    public const string Changing = "Changing";
 
     public override IReadOnlyList<Step> Steps =>
     [

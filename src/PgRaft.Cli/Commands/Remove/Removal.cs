@@ -32,6 +32,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
             journal = Begin(journal, options, output);
         }
 
+        output.EndRehearsal();
         new Runner(new Removal(journal, options, output)).Complete();
         Finish.NoteRemoval(server, journal.Membership);
         SetupLock.Clear(server);

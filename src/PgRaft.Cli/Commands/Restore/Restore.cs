@@ -85,6 +85,12 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             journal = Journal.Read(server);
         }
 
+        // A move cannot finish without its cluster.
+        if (journal?.Progress is { Verb: Move.Verb, Stage: not Move.Changing })
+        {
+            journal.Progress.Stage = Progress.Done;
+        }
+
         using var noBackup = journal?.Progress.IsDone == true ? new BackupRun(server).Lock() : null;
         if (journal is null or { Progress.IsDone: true })
         {

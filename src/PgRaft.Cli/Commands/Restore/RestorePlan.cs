@@ -135,6 +135,11 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
                     : $"Give --to or --to-point, and no --repo. {ByCopy}");
         }
 
+        if (output.IsRehearsal)
+        {
+            return;
+        }
+
         primary.Execute(
             "BEGIN READ WRITE; SELECT pg_logical_emit_message(true, 'pgraft', ''); COMMIT");
         plan.Configure(server, primary).Run("check");
