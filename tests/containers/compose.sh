@@ -199,7 +199,7 @@ step_root_volume()
     podman rm --force --time 0 solo
 }
 
-# As the Dockerfile of release 1.2 has made it.
+# The previous release, started by the script of release 1.2, whose variables must keep working.
 build_previous_image()
 {
     mkdir -p previous/files
