@@ -128,6 +128,13 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
             Retire();
             Journal.Enter(Placing);
         }
+
+        // Those steps look for the upgraded data in the data directory.
+        if (Progress.Stage == Placing)
+        {
+            NewControl.Stop();
+            Data.Place();
+        }
     }
 
     // A standby may have taken over while this host was down.
