@@ -91,17 +91,22 @@ public sealed class LeaderRouterTests : IAsyncLifetime
     [Fact]
     public async Task The_forwarded_request_carries_the_time_that_is_left()
     {
-        Node.Follow(0);
+        var failed = Eventually.NewSignal();
+        Node.Follow(2);
         RequestHeader header = default;
         Node.OnForward = (frame, token) =>
         {
             header = RequestHeader.Read(ForwardedRequest.Read(frame).Body.Span);
-            return ForwardAsync(frame, token);
+            return failed.TrySetResult()
+                ? throw new PgraftException(StatusCode.NotLeader, "not now")
+                : ForwardAsync(frame, token);
         };
         var answer = PutAsync(9000);
-        await Eventually.TrueAsync(() => _host.Status.Last.RequestsPending == 1, "it waits");
+
+        // The first try proves that the request's clock has begun.
+        await Eventually.InTimeAsync(failed.Task);
         await Eventually.TrueAsync(HasMillisecondPassed(), "time goes by");
-        Node.Follow(2);
+        Node.Status = Node.Status with { Term = 4, LeaderId = 3 };
         Assert.Equal(StatusCode.Ok, (await answer).Status);
         Assert.InRange(header.TimeoutMs, 1, 8999);
     }
@@ -365,7 +370,7 @@ public sealed class LeaderRouterTests : IAsyncLifetime
 
     private static Func<bool> HasMillisecondPassed()
     {
-        long start = Environment.TickCount64;
-        return () => Environment.TickCount64 > start + 1;
+        long start = TimeProvider.System.GetTimestamp();
+        return () => TimeProvider.System.GetElapsedTime(start).TotalMilliseconds > 1;
     }
 }
