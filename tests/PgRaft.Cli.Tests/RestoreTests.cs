@@ -71,7 +71,13 @@ public sealed class RestoreTests : LivedInTest
         await old[0].AwaitAsync(3, Behind, "backup");
         Assert.Contains(Behind, (await old[0].TryRunAsync(["check"])).Output);
 
-        // The way out, if the old cluster is the one that counts.
+        // The way out, if the old cluster is the one that counts. A promotion does not ask the
+        // archive, so the successor must have seen the other generation's timelines first.
+        string timeline = await spare.SqlAsync("SELECT pg_walfile_name(pg_current_wal_lsn())");
+        await Poll.UntilAsync(
+            "the standby knows them",
+            () => File.Exists($"{old[1].Data}/pg_wal/{timeline[..8]}.history.skipped"),
+            TimeSpan.FromSeconds(90));
         await spare.PgCtlAsync("stop");
         await old[0].AwaitAsync(0, "Node 2 is the primary", "switchover", "--to", "2");
         await InsertAsync(old[1], 3);
