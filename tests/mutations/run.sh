@@ -10,6 +10,7 @@
 #                                 to be, each test exists, and docs/develop/consensus.md and
 #                                 mutations.txt name the same hazards
 #
+# DIR/logs has the output of each test, to see that it fails for the right reason.
 # mutations.txt says what is taken out, and how to write that down.
 set -euo pipefail
 
@@ -21,7 +22,7 @@ readonly ENGINE_PAGE=docs/develop/consensus.md
 
 # Guard i is called names[i] and closes hazards[i]; edit j belongs to guard edit_guard[j], test k to
 # test_guard[k].
-names=() hazards=()
+names=() hazards=() switched=()
 edit_guard=() edit_file=() edit_find=() edit_put=() edit_times=()
 test_guard=() tests=()
 
@@ -45,7 +46,10 @@ parse() {
                 edit_times[edit]=$times
                 times=1
                 ;;
-            'put    '*) edit_put[edit]=$(unescaped "${line#put    }") ;;
+            'put    '*)
+                edit_put[edit]=$(unescaped "${line#put    }")
+                [[ $file != src/PgRaft.Cli/* || "$line " != *[^A-Z_]OUT[^A-Z_]* ]] || switched[guard]=yes
+                ;;
             'test   '*)
                 test_guard+=("$guard")
                 tests+=("${line#test   }")
@@ -179,18 +183,20 @@ failed=0
 
 copy_tree() {
     cp -r "$top"/{src,shim,build,Makefile,PgRaft.sln,global.json,.editorconfig,pgraft.control} "$work/"
-    mkdir "$work/tests" "$work/guards"
+    mkdir "$work"/{tests,guards,logs,passed}
     cp -r "$top/tests/Directory.Build.props" "$top"/tests/PgRaft.* "$top/tests/abi" "$work/tests/"
+    cp "$top/tests/mutations/mutations.txt" "$work/"
     mkdir "$work/artifacts"
     [[ ! -d $top/artifacts/tools ]] || ln -s "$top/artifacts/tools" "$work/artifacts/tools"
 }
 
 # Style is not the question here: a guard taken out may leave something unused. Unsafe code is
 # allowed because what must not alias can be made to alias no other way.
+readonly LENIENT=(-p:TreatWarningsAsErrors=false -p:EnforceCodeStyleInBuild=false -p:RunAnalyzers=false
+    -p:AllowUnsafeBlocks=true)
+
 build() {
-    dotnet build "$work/$1" -v q --nologo \
-        -p:TreatWarningsAsErrors=false -p:EnforceCodeStyleInBuild=false -p:RunAnalyzers=false \
-        -p:AllowUnsafeBlocks=true >"$work/build.log" 2>&1
+    dotnet build "$work/$1" -v q --nologo "${LENIENT[@]}" >"$work/build.log" 2>&1
 }
 
 output_of() {
@@ -200,7 +206,7 @@ output_of() {
 build_tests() {
     local project
     for project in $(for_each project_of "$@" | sort -u); do
-        build "tests/$project" || { tail -5 "$work/build.log"; return 1; }
+        build "tests/$project" || { grep -w error "$work/build.log" | sort -u; return 1; }
     done
 }
 
@@ -214,15 +220,46 @@ for_each() {
 }
 
 take_out() {
-    local j content file
+    local j content file put
     for j in "${!edit_guard[@]}"; do
         [[ ${edit_guard[j]} -eq $1 ]] || continue
         file=$work/${edit_file[j]}
         content=$(<"$file")
         [[ $content == *"${edit_find[j]}"* ]] || return 1
         [[ -f $file.original ]] || cp "$file" "$file.original"
-        printf '%s\n' "${content//"${edit_find[j]}"/"${edit_put[j]}"}" >"$file"
+        put=${edit_put[j]}
+        ! is_switched "$1" || put=$(sed -E "s/\bOUT\b/Mutation.IsOut($1)/g" <<<"$put")
+        printf '%s\n' "${content//"${edit_find[j]}"/"$put"}" >"$file"
     done
+}
+
+is_switched() {
+    [[ -n ${switched[$1]:-} ]]
+}
+
+# A native build takes minutes, so one program has all guards that use OUT. It reads from a file
+# which of them is out, because not every process that starts it passes the environment on.
+add_switches() {
+    local i
+    echo -1 >"$work/switch"
+    cat >"$work/src/PgRaft.Cli/Mutation.cs" <<EOF
+internal static class Mutation
+{
+    public static bool IsOut(int guard) => int.Parse(File.ReadAllText("$work/switch")) == guard;
+}
+EOF
+    for i in "${guards[@]}"; do
+        is_switched "$i" || continue
+        mkdir "$work/guards/$i"
+        echo "$i" >"$work/guards/$i/switch"
+        take_out "$i" || echo 'the text is no longer there' >"$work/guards/$i/broken"
+    done
+}
+
+# directory
+publish_program() {
+    dotnet publish "$work/src/PgRaft.Cli" -c Debug --use-current-runtime -o "$work/program" -v q \
+        "${LENIENT[@]}" >"$work/build.log" 2>&1 && cp "$work/program/pgraft" "$1/"
 }
 
 # Newer than what was built without the guard.
@@ -254,9 +291,7 @@ build_library_of() {
     elif [[ $project == PgRaft.Cli ]]; then
         # Some tests call the program's classes, and the others run it.
         build "src/$project" && cp "$(output_of "src/$project")/pgraft.dll" "$2/" &&
-            dotnet publish "$work/src/$project" -c Debug --use-current-runtime -o "$work/program" -v q \
-                -p:TreatWarningsAsErrors=false -p:RunAnalyzers=false >"$work/build.log" 2>&1 &&
-            cp "$work/program/pgraft" "$2/"
+            publish_program "$2"
     else
         build "src/$project" && cp "$(output_of "src/$project")/$project.dll" "$2/"
     fi
@@ -276,11 +311,18 @@ build_without() {
 
 # ---- running
 
-run_tests() {
-    local project=$1
-    shift
+# test, log. A method that is named runs even if it is an explicit one.
+run_test() {
+    local project explicit=on
+    project=$(project_of "$1")
+    [[ $1 != *Tests ]] || explicit=off
     timeout "$TEST_LIMIT" dotnet "$(output_of "tests/$project")/$project.dll" \
-        "$@" -noLogo -noColor >"$work/test.log" 2>&1
+        "$(filter_of "$1")" "*.${1#*/}" -explicit "$explicit" -noLogo -noColor >"$2" 2>&1
+}
+
+# guard or "none", test
+log_of() {
+    printf '%s' "$work/logs/$1-${2#*/}.log"
 }
 
 filter_of() {
@@ -290,39 +332,19 @@ filter_of() {
     esac
 }
 
-# Why the last run failed, in a few words.
+# log: why the test failed, in a few words.
 reason() {
     local text
-    text=$(grep -A 1 -m 1 '\[FAIL\]' "$work/test.log" | sed -n '2s/^ *//p')
-    printf '%.100s' "${text:-it did not end in time, or crashed}"
+    text=$(grep -A 1 -m 1 '\[FAIL\]' "$1" | sed -n '2s/^ *//p')
+    printf '%.200s' "${text:-it did not run, did not end in time, or crashed}"
 }
 
-# The tests of the chosen guards, all guards in place.
-all_in_place() {
-    local project filter test arguments
-    local -A tried=()
-    for test in "$@"; do
-        project=$(project_of "$test")
-        filter=$(filter_of "$test")
-        [[ -z ${tried[$project$filter]:-} ]] || continue
-        tried[$project$filter]=1
-        mapfile -t arguments < <(of_one_run "$project" "$filter" "$@")
-        if ! run_tests "$project" "${arguments[@]}" || grep -q 'Total: 0,' "$work/test.log"; then
-            echo "BROKEN    with all guards in place, tests of $project fail:"
-            grep -A 2 '\[FAIL\]' "$work/test.log" || tail -5 "$work/test.log"
-            return 1
-        fi
-    done
-}
-
-of_one_run() {
-    local project=$1 filter=$2 test
-    shift 2
-    for test in $(printf '%s\n' "$@" | sort -u); do
-        if [[ $(project_of "$test") == "$project" && $(filter_of "$test") == "$filter" ]]; then
-            printf '%s\n*.%s\n' "$filter" "${test#*/}"
-        fi
-    done
+# Whether a test runs and passes with all guards in place. It is run once for all of its guards.
+passes_in_place() {
+    local log mark=$work/passed/${1//\//.}
+    [[ ! -f $mark ]] || return 0
+    log=$(log_of none "$1")
+    run_test "$1" "$log" && ! grep -qE 'Total: (0\b|([0-9]+),.* Skipped: \2,)' "$log" && touch "$mark"
 }
 
 # file, project: where the tests of that project find a file of that name.
@@ -330,6 +352,7 @@ place_of() {
     case ${1##*/} in
         pgraft.so) "$PGRAFT_BINDIR/pg_config" --pkglibdir ;;
         pgraft) printf '%s' "$PGRAFT_BINDIR" ;;
+        switch) printf '%s' "$work" ;;
         *) output_of "tests/$2" ;;
     esac
 }
@@ -344,7 +367,7 @@ passes_without() {
         mv "$output/${kept##*/}" "$work/kept/"
         cp "$kept" "$output/"
     done
-    run_tests "$project" "$(filter_of "$test")" "*.${test#*/}" || outcome=1
+    run_test "$test" "$(log_of "$guard" "$test")" || outcome=1
     for kept in "$work/kept"/*; do
         mv "$kept" "$(place_of "$kept" "$project")/"
     done
@@ -360,10 +383,13 @@ try() {
     fi
     for k in "${!tests[@]}"; do
         [[ ${test_guard[k]} -eq $guard && $verdict == caught ]] || continue
-        if passes_without "$guard" "${tests[k]}"; then
+        if ! passes_in_place "${tests[k]}"; then
+            verdict=BROKEN
+            why=": with all guards in place, ${tests[k]}: $(reason "$(log_of none "${tests[k]}")")"
+        elif passes_without "$guard" "${tests[k]}"; then
             verdict=SURVIVED why=": ${tests[k]} passes without it"
         else
-            why+=$'\n'"          ${tests[k]}: $(reason)"
+            why+=$'\n'"          ${tests[k]}: $(reason "$(log_of "$guard" "${tests[k]}")")"
         fi
     done
     printf '%-9s %s%s\n' "$verdict" "${names[guard]}" "$why"
@@ -400,11 +426,15 @@ choose() {
 build_all() {
     local i
     copy_tree
+    add_switches
     build_tests "${chosen_tests[@]}"
     [[ ! ${chosen_tests[*]} =~ PgRaft\.(Cluster|Cli)\.Tests/ ]] || stage_servers
-    cp "$top/tests/mutations/mutations.txt" "$work/"
+    if compgen -G "$work/guards/*/switch" >/dev/null; then
+        publish_program "$(<"$work/bindir")" || { tail -5 "$work/build.log"; return 1; }
+    fi
+    for_each put_back "${guards[@]}" >/dev/null
     for i in "${guards[@]}"; do
-        build_without "$i"
+        is_switched "$i" || build_without "$i"
     done
 }
 
@@ -414,7 +444,6 @@ run_all() {
         PGRAFT_BINDIR=$(<"$work/bindir")
         export PGRAFT_BINDIR
     fi
-    all_in_place "${chosen_tests[@]}"
     for i in "${guards[@]}"; do
         try "$i"
     done
@@ -429,14 +458,14 @@ main() {
             check
             ;;
         --build)
-            work=$2
+            work=$(realpath "$2")
             parse "$top/tests/mutations/mutations.txt"
             choose "${@:3}"
             mkdir "$work"
             build_all
             ;;
         --run)
-            work=$2
+            work=$(realpath "$2")
             parse "$work/mutations.txt"
             choose "${@:3}"
             run_all
