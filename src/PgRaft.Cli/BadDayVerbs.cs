@@ -27,7 +27,7 @@ internal sealed partial class Verbs
                 Full,
                 Verb(
                     "setup", "Archive WAL on all servers, and make backups on a schedule.",
-                    [Repo, RepoOptions, Every, Keep, Yes], SetUpBackups,
+                    [Repo, RepoOptions, Every, Keep, Yes, CheckOnly], SetUpBackups,
                     "backup setup --repo /mnt/backups/shop",
                     "backup setup --repo s3://backups/shop --repo-options s3.conf --keep 30d"),
                 Verb(
@@ -40,7 +40,9 @@ internal sealed partial class Verbs
                     "end", "Stop archiving and making backups. The repository stays as it is.",
                     [Yes, CheckOnly], EndBackups, "backup end"),
             ],
-            g => new BackupRun(Member(g)).Run(g.GetValue(Full), output), "backup", "backup --full"),
+            g => As(OperationTable.OneBackup, g, server =>
+                new BackupRun(server).Run(g.GetValue(Full), output)),
+            "backup", "backup --full"),
         Verb(
             "restore", "Begin the cluster again from a backup, or make a copy to read from.",
             [
@@ -61,7 +63,7 @@ internal sealed partial class Verbs
             "move --address 10.0.1.23"),
         Verb(
             Rotate.Verb, "Replace the cluster's secrets, so that a removed host has no way in.",
-            [RotatedContact, TokenText, TokenFile, StallLimit, Yes], RotateSecrets,
+            [RotatedContact, TokenText, TokenFile, StallLimit, Yes, CheckOnly], RotateSecrets,
             "rotate", "rotate 10.0.1.11 --token TOKEN"),
     ];
 

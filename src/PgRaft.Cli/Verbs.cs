@@ -271,8 +271,8 @@ internal sealed partial class Verbs(Output output)
                 ? throw new CommandException(
                     ExitCode.Usage, "a pooler is neither a witness nor a read replica",
                     "Run one join for each.")
-                : new PoolerJoin(options, mode, OwnService.Pooler.Prepare(directory), output)
-                    .Run(contact, token.Value);
+                : new PoolerSetup(options, OwnService.Pooler.Prepare(directory), output)
+                    .Join(contact, token.Value, mode);
         }
 
         if ((mode ?? options.AuthorityFile) is not null)
@@ -284,8 +284,8 @@ internal sealed partial class Verbs(Output output)
 
         if (given.GetValue(AsWitness))
         {
-            return new WitnessJoin(options, OwnService.Witness.Prepare(directory), output)
-                .Run(contact, token.Value);
+            return new WitnessSetup(options, OwnService.Witness.Prepare(directory), output)
+                .Join(contact, token.Value);
         }
 
         var server = output.IsRehearsal ? Server(given) : ServerFinder.FindOrCreate(
@@ -303,8 +303,8 @@ internal sealed partial class Verbs(Output output)
             (null, true) => OwnService.Meant(directory) is not { } service
                 ? Removal.Run(SetupOptions.Of(given), Server(given), output)
                 : service == OwnService.Witness
-                ? WitnessRemoval.Run(SetupOptions.Of(given), service.Find(directory), output)
-                : PoolerRemoval.Run(SetupOptions.Of(given), service.Find(directory), output),
+                ? new WitnessSetup(SetupOptions.Of(given), service.Find(directory), output).Remove()
+                : new PoolerSetup(SetupOptions.Of(given), service.Find(directory), output).Remove(),
             _ => throw new CommandException(
                 ExitCode.Usage, "remove needs either NODE or --here",
                 "\"pgraft status\" shows the node ids."),

@@ -31,6 +31,7 @@ public sealed class RemoteBackupTests : BackupTest
         await standby.ExpectAsync(
             0, "Restorable from", "backup", "setup", "--repo", Repo, "--repo-options", options);
         await standby.ExpectAsync(0, "I is complete", "backup");
+        await standby.AwaitAsync(0, "\"pgraft backup\" on node 2 has finished", "history");
         using (File.Open($"{primary.Home}/pgbackrest/backup.lock", FileMode.Open))
         {
             await standby.ExpectAsync(3, "Hint: Wait for its end", "backup");

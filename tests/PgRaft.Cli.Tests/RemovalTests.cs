@@ -9,13 +9,17 @@ public sealed class RemovalTests : LivedInTest
     {
         var (first, invitation) = await NewClusterAsync();
         var (second, witness) = (await JoinAsync(invitation), await NewSiteAsync());
-        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        string[] join = [.. witness.Join(invitation), "--witness"];
+        await witness.CutAsync("witness.conf", join);
+        await witness.ExpectAsync(2, "\"pgraft join --witness\"", "status");
+        await witness.ExpectAsync(0, "has joined", join);
         await first.ExpectAsync(2, "NODE or --here", "remove");
         await first.ExpectAsync(3, "primary", "remove", "--here");
         await witness.ExpectAsync(3, "pgraft remove 3", "remove", "--here");
         await first.AwaitHealthyAsync();
 
         await first.ExpectAsync(0, "remove --here", "remove", "3");
+        await witness.AwaitAsync(0, "Nothing was changed", "remove", "--here", "--check");
         await witness.AwaitAsync(0, "is removed", "remove", "--here");
         await second.CutAtEachStepAsync("remove", "--here");
 

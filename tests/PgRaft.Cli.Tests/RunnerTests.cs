@@ -123,6 +123,35 @@ public sealed class RunnerTests : IDisposable
         Assert.Equal(Progress.Done, Stage);
     }
 
+    [Theory]
+    [InlineData("A", 1, 1, null)]
+    [InlineData("B", 1, 1, "Run the same command again to continue.")]
+    [InlineData("C", 1, 5, "Advice.")]
+    [InlineData("C", 3, 3, null)]
+    public void Without_a_journal_a_failure_ends_the_steps_and_says_how_to_continue(
+        string failing, int code, int shown, string? hint)
+    {
+        Step Of(string name) => new(name, () => _calls.Add(
+            name == failing ? throw new CommandException((ExitCode)code, name) : name));
+
+        var error = Assert.Throws<CommandException>(() => Runner.Complete(
+            new(false), Of("A"), Of("B"), Of("C") with { Advice = () => "Advice." }, Of("D")));
+
+        Assert.Equal((shown, hint), ((int)error.Code, error.Hint));
+        Assert.Equal("ABCD".Split(failing)[0], string.Concat(_calls));
+    }
+
+    [Fact]
+    public void A_rehearsal_runs_no_step()
+    {
+        var output = new Output(isJson: false);
+        output.Rehearse();
+
+        Assert.Throws<RehearsalEndException>(
+            () => Runner.Complete(output, new Step("A", () => _calls.Add("A"))));
+        Assert.Empty(_calls);
+    }
+
     private void Write(string verb, string stage)
     {
         Directory.CreateDirectory(Server.Home);

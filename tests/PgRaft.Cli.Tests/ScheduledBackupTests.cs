@@ -9,6 +9,7 @@ public sealed class ScheduledBackupTests : BackupTest
     {
         var (sites, invitation) = await StartAsync(3);
         var first = sites[0];
+        await first.ExpectAsync(0, "Would ask", "backup", "setup", "--repo", Repo, "--check");
         await first.ExpectAsync(3, "not set up", "backup");
 
         // The second host cannot use the repository, so nothing is archived yet.

@@ -14,6 +14,7 @@ public sealed class TurnTests : ProgramTest
         var (second, third) = (await JoinAsync(invitation), await JoinAsync(invitation));
         await first.AwaitHealthyAsync();
 
+        await third.ExpectAsync(0, "\"pgraft init\" on node 1 has finished", "history");
         await AssertQuestionsAsync(third, invitation: third.Join(invitation));
         await AssertTurnsAsync(first, second, third);
         await AssertWaysOutAsync(first, third, third.Join(invitation));
@@ -29,7 +30,9 @@ public sealed class TurnTests : ProgramTest
     {
         string before = site.Pid + File.ReadAllText($"{site.Home}/setup.json");
         foreach (string[] command in (string[][])
-            [["reinit"], ["remove", "--here"], ["remove", "3"], ["failover"], invitation])
+        [
+            ["reinit"], ["remove", "--here"], ["remove", "3"], ["failover"], ["rotate"], invitation,
+        ])
         {
             Assert.False((bool)(await site.JsonAsync([.. command, "--check", "-y"]))["changed"]!);
         }
@@ -74,9 +77,17 @@ public sealed class TurnTests : ProgramTest
     {
         await third.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.23"]);
         await first.AwaitAsync(6, "silent since", "status");
-        await third.ExpectAsync(3, "\"pgraft move\" has not finished", "reinit");
+        await third.CutAsync("setup.jsonCopying", ["reinit"]);
+        await third.ExpectAsync(0, "The reinit is taken back", "undo");
+        File.Delete($"{third.Data}/global/pg_control");
+        Assert.Contains("run \"pgraft reinit\"", (await third.TryRunAsync(["status"])).Output);
+        await third.ExpectAsync(0, "Node 3 follows", "reinit");
+        Assert.Equal(
+            "127.0.0.23",
+            await first.SqlAsync("SELECT address FROM pgraft.nodes WHERE node_id = 3"));
         await third.ExpectAsync(0, $"is at {third.Address}:", "move", "--address", third.Address);
         await third.CutAsync("setup.jsonChanging", ["move", "--address", "127.0.0.23"]);
+        await third.ExpectAsync(3, "\"pgraft move\" has not finished", "reinit");
         await third.ExpectAsync(3, "\"pgraft move\" has not finished", [.. join, "--replace"]);
         await first.ExpectAsync(0, "is removed", "remove", "3");
         await first.ExpectAsync(0, "move\" on node 3 was interrupted", "history");

@@ -14,16 +14,17 @@ internal static class OperationTable
     // The cluster can spare a standby only while nothing else takes a vote or a server away.
     private const Claims Majority = Claims.Standby | Claims.Primary | Claims.Vote;
 
+    // No other host can show these two while they run: they create the cluster, or the login to it.
     public static readonly OperationKind Founding = new(Init.Verb)
     {
         Steps = (journal, options, output) => new Init(journal, options, output),
-        Recording = Recording.Never,
+        Recording = Recording.Afterwards,
     };
 
     public static readonly OperationKind Adoption = new(Adopt.Verb)
     {
         Steps = Adopt.Of,
-        Recording = Recording.Never,
+        Recording = Recording.Afterwards,
     };
 
     public static readonly OperationKind Joining = new(Join.Verb, Claims.Newcomer)
@@ -39,6 +40,8 @@ internal static class OperationTable
         HasRehearsal = false,
     };
 
+    // A pooler never has the members' password, and a witness does not keep it. So the cluster
+    // records neither this, nor a removal or a rotation on their hosts.
     public static readonly OperationKind PoolerJoining = new("join --pooler")
     {
         Recording = Recording.Never,
@@ -48,6 +51,7 @@ internal static class OperationTable
     public static readonly OperationKind NewCopy = new(Reinit.Verb, Claims.Standby, Majority)
     {
         Steps = (journal, options, output) => new Reinit(journal, options, output),
+        Overrides = [Move.Verb],
     };
 
     public static readonly OperationKind Moving =
@@ -85,13 +89,22 @@ internal static class OperationTable
         new(Rotate.Verb, Claims.Secrets, Claims.Standby | Claims.Newcomer | Claims.Backups);
 
     public static readonly OperationKind WitnessRotation =
-        new(Rotate.Verb) { Recording = Recording.Never, HasRehearsal = false };
+        new(Rotate.Verb) { Recording = Recording.Never };
 
     // Its restart has a reservation of its own, so that a long first backup holds up no repair.
     public static readonly OperationKind BackupSetup =
         new("backup setup", Claims.Backups, Claims.Backups) { IsOrder = true };
 
     public static readonly OperationKind BackupEnd = BackupSetup with { Name = "backup end" };
+
+    // It can take hours, so it holds nobody up. A lock on the primary's host keeps backups apart.
+    // Those of the schedule are jobs, and would push all else out of the history.
+    public static readonly OperationKind OneBackup = new("backup")
+    {
+        Recording = Recording.IfPossible,
+        IsOrder = true,
+        HasRehearsal = false,
+    };
 
     public static readonly OperationKind Recovery = new(Promotion.Verb)
     {

@@ -32,7 +32,7 @@ internal sealed class Turn(OperationKind kind, LocalServer server, Output output
         Refuse(begun.FirstOrDefault(other => other.Kind.Verb == kind.Verb
             ? output.IsRehearsal
             : other.Journal is not null && !kind.Overrides.Contains(other.Kind.Verb)));
-        if (kind.Recording is not (Recording.ByToken or Recording.Never))
+        if (kind.Recording is Recording.Required or Recording.IfPossible)
         {
             Reserve(joined: null);
         }
@@ -84,7 +84,7 @@ internal sealed class Turn(OperationKind kind, LocalServer server, Output output
         _lock?.Dispose();
     }
 
-    private static void Refuse(Unfinished? other)
+    public static void Refuse(Unfinished? other)
     {
         if (other is not null)
         {
@@ -107,11 +107,6 @@ internal sealed class Turn(OperationKind kind, LocalServer server, Output output
     // An operation that continues may be the very one that brings the majority back.
     private void TakeReservation(bool isRequired)
     {
-        if (kind.Recording == Recording.Afterwards)
-        {
-            return;
-        }
-
         isRequired &= !_continues && kind.Recording != Recording.IfPossible;
         Holder? other = null;
         for (var clock = Stopwatch.StartNew(); ; Wait.Pause(TimeSpan.FromMilliseconds(200)))
@@ -160,6 +155,11 @@ internal sealed class Turn(OperationKind kind, LocalServer server, Output output
 
     private void Release(bool isFinished)
     {
+        if (kind.Recording == Recording.Afterwards && _hasBegun)
+        {
+            _reservation = new(Holder.OfThisProcess(kind, FindMember()?.NodeId), server, output);
+        }
+
         string outcome = isFinished ? "has finished" : "has stopped before its end";
         _reservation?.Release(
             _hasBegun && !kind.HasOwnEvent ? outcome : null,

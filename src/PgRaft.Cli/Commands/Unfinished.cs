@@ -24,6 +24,9 @@ internal sealed record Unfinished(OperationKind Kind, string Command, Journal? J
         : Journal is not null && Join.Replaced.Contains(Kind.Verb)
             ? "again. If the cluster continues without this server, run \"pgraft join\" with "
                 + "--replace."
+                + (Journal.Progress is { Verb: Move.Verb, Stage: Move.Starting }
+                    ? " If its data is damaged, run \"pgraft reinit\"."
+                    : "")
         : "again.";
 
     /// <summary>An upgrade comes first, because a join may be a part of it.</summary>

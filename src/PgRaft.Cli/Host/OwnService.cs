@@ -45,7 +45,8 @@ internal sealed class OwnService(string verb, params string[] users)
         ExitCode.Usage,
         $"this is a {verb}, which cannot "
             + $"{(this == Witness ? "log in to" : "operate")} the database",
-        "Run this on a server's host, or name a server's data directory with -D.");
+        "Run this on a server's host, or name a server's data directory with -D. If "
+            + $"\"pgraft join --{verb}\" or another command was interrupted here, run it again.");
 
     /// <summary>After this call the program acts as the directory's user.</summary>
     public LocalServer Find(string? given)

@@ -27,6 +27,10 @@ internal sealed record Step(string Name, Action Run, Action? Undo = null)
     /// <summary>Its Undo refuses if the step has got far enough, so nothing advises it.</summary>
     public bool MayRefuseUndo { get; init; }
 
+    /// <summary>In an operation without a journal: a failure of this step leaves it unfinished,
+    /// and this says how to continue.</summary>
+    public Func<string>? Advice { get; init; }
+
     /// <summary>The Undo of a step that leaves nothing, or only what an earlier step removes.
     /// </summary>
     public static void Nothing()

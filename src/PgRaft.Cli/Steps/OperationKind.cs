@@ -41,10 +41,10 @@ internal enum Recording
     /// <summary>It also works without a majority.</summary>
     IfPossible,
 
-    /// <summary>There is no majority before its end, so only the history has it.</summary>
+    /// <summary>It reaches no majority before its end, so only the history has it.</summary>
     Afterwards,
 
-    /// <summary>There is no cluster yet, or this host cannot log in to it.</summary>
+    /// <summary>This host has no login that may change the cluster's records.</summary>
     Never,
 }
 
@@ -57,7 +57,8 @@ internal sealed record OperationKind(
     public string Verb => Name.Split(' ')[0];
 
     /// <summary>Makes its steps from a journal. It is null if the operation keeps none, because the
-    /// cluster or the host's files show how far it has come.</summary>
+    /// cluster or the host's files show how far it has come. Its command then gives the steps to
+    /// the runner.</summary>
     public Func<Journal, SetupOptions, Output, Operation>? Steps { get; init; }
 
     public Recording Recording { get; init; }

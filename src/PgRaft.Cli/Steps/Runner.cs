@@ -2,7 +2,8 @@
 //
 // A step's name is in the journal before its work begins, and stays there until the step is
 // complete or completely undone. So the steps before it are complete, those after it have not
-// begun, and either direction can continue after any interruption.
+// begun, and either direction can continue after any interruption. An operation that any host
+// can continue, or whose host has no server, has no journal, and repeats its steps from the first.
 // Threading: one thread, within a Turn. Failure: CommandException that says how to continue.
 using PgRaft.Cli.Member;
 
@@ -10,6 +11,8 @@ namespace PgRaft.Cli.Steps;
 
 internal sealed class Runner(Operation operation)
 {
+    private const string Again = "Run the same command again to continue";
+
     private readonly Journal _journal = operation.Journal;
     private readonly IReadOnlyList<Step> _steps = operation.Steps;
 
@@ -29,6 +32,21 @@ internal sealed class Runner(Operation operation)
                 $"this release does not know the step \"{_journal.Progress.Stage}\" of "
                     + $"\"pgraft {_journal.Progress.Verb}\"",
                 "Use the release that has begun it.");
+
+    /// <summary>Runs an operation without a journal. Each step looks at what is there, so it must
+    /// also work after later steps have run.</summary>
+    public static void Complete(Output output, params Step[] steps)
+    {
+        output.EndRehearsal();
+        foreach (var step in steps)
+        {
+            Run(step, begin: Step.Nothing, failure =>
+                failure.Code == ExitCode.Refused ? failure
+                : step.Advice is { } advice ? failure.With(ExitCode.Unfinished, advice())
+                : step == steps[0] ? failure
+                : failure.With(failure.Code, $"{Again}."));
+        }
+    }
 
     /// <summary>Runs the remaining steps; there are none if the operation is done.</summary>
     public void Complete()
@@ -73,34 +91,45 @@ internal sealed class Runner(Operation operation)
         }
     }
 
-    private void Run(Step step)
+    private static void Run(Step step, Action begin, Func<CommandException, CommandException> fail)
     {
-        bool hasBegun = false;
         try
         {
             step.Check?.Invoke();
+            begin();
+            step.Run();
+        }
+        catch (Exception e)
+        {
+            throw fail(CommandException.From(e));
+        }
+    }
+
+    private void Run(Step step)
+    {
+        bool hasBegun = false;
+        void Begin()
+        {
             if (_journal.Progress.Stage != step.Name)
             {
                 _journal.Enter(step.Name);
             }
 
             hasBegun = true;
-            step.Run();
         }
-        catch (Exception e)
+
+        Run(step, Begin, failure =>
         {
-            var failure = CommandException.From(e);
             if (hasBegun && step.UndoesOnFailure)
             {
                 operation.Output.Step("Failed", failure.Message);
                 Undo();
-                throw failure.With(ExitCode.Failed, "The server has its old configuration again.");
+                return failure.With(ExitCode.Failed, "The server has its old configuration again.");
             }
 
-            throw failure.With(
+            return failure.With(
                 ExitCode.Unfinished,
-                "Run the same command again to continue"
-                    + (IsUndoCertain ? ", or \"pgraft undo\" to take it back." : "."));
-        }
+                Again + (IsUndoCertain ? ", or \"pgraft undo\" to take it back." : "."));
+        });
     }
 }

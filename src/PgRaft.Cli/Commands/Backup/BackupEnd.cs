@@ -7,6 +7,7 @@ using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Jobs;
+using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
@@ -34,6 +35,18 @@ internal sealed class BackupEnd(LocalServer server, Output output)
             (string?)BackupReport.Read(primary)?["repository"] ?? throw BackupPlan.NotSetUp();
         BackupRun.OnPrimary(cluster, IdleTask, "", RequireIdle);
         output.Confirm($"No later commit can be restored from {place}. Continue?", isConfirmed);
+        Runner.Complete(
+            output,
+            new("Unsetting", () => StopArchiving(cluster, primary, local)),
+            new("Forgetting", () => PlanStore.Of(local).Delete()));
+        output.Result(
+            new JsonObject { ["ended"] = place },
+            $"Backups have ended. Those in {place} stay until you delete them.");
+        return ExitCode.Done;
+    }
+
+    private void StopArchiving(ClusterAccess cluster, Session primary, Session local)
+    {
         List<(string, string?)> changes =
         [
             .. ((string[])["restore_command", "pgraft.clone_command"])
@@ -55,11 +68,5 @@ internal sealed class BackupEnd(LocalServer server, Output output)
         {
             new Config(cluster, output.WithoutResults()).Change([.. changes]);
         }
-
-        PlanStore.Of(local).Delete();
-        output.Result(
-            new JsonObject { ["ended"] = place },
-            $"Backups have ended. Those in {place} stay until you delete them.");
-        return ExitCode.Done;
     }
 }

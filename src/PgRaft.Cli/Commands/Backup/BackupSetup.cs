@@ -1,13 +1,14 @@
 // pgraft backup setup: gives all servers a repository, and makes the first backup.
 //
 // Nothing is archived until every server has shown that it reaches the repository, because an
-// archive_command that fails fills the disk. Each part looks at what is there, so the command can
+// archive_command that fails fills the disk. Each step looks at what is there, so the command can
 // be run again, also to change the schedule.
 // Threading: one thread, on any member's host. Failure: CommandException.
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Jobs;
+using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
@@ -45,17 +46,29 @@ internal sealed class BackupSetup(LocalServer server, Output output)
                 keep is { } time ? (int)Math.Ceiling(time.TotalDays)
                     : before?.KeepDays ?? BackupPlan.UsualKeepDays);
             primaryId = Setting(primary, "pgraft.node_id");
+            if (output.IsRehearsal)
+            {
+                output.Step("Plan", $"backups in {plan.Place.Name}, kept for {plan.KeepDays} days");
+            }
+
             output.Confirm(
                 "To begin archiving, the servers restart in turn, with two switchovers. Continue?",
                 isConfirmed || IsArchiving(primary));
-            BackupRun.OnPrimary(_cluster, StoreTask, plan.Seal(PlanKeys.In(server.Home)), Store);
-            output.Step("Repo", $"{plan.Place.Name}, for {plan.KeepDays} days");
-            RequireReach(primary);
-            Archive(PgBackRest.Of(server, plan.Program), primary);
         }
 
-        Restart(primaryId);
-        return BackUp(plan);
+        var tool = PgBackRest.Of(server, plan.Program);
+        Runner.Complete(
+            output,
+            new("Storing", () => SendPlan(plan)),
+            new("Reaching", RequireReach)
+            {
+                Advice = () => "Correct that, and run the same command again.",
+            },
+            new("Archiving", () => Archive(tool)),
+            new("Restarting", () => Restart(primaryId)),
+            new("Copying", BackUp),
+            new("Cloning", () => SetCloneCommand(tool)));
+        return new BackupReport(_cluster, output).List(Catalog.Read(tool), isOwn: true);
     }
 
     /// <summary>The work of <see cref="StoreTask"/>, on the primary's host.</summary>
@@ -123,6 +136,12 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         }
     }
 
+    private void SendPlan(BackupPlan plan)
+    {
+        BackupRun.OnPrimary(_cluster, StoreTask, plan.Seal(PlanKeys.In(server.Home)), Store);
+        output.Step("Repo", $"{plan.Place.Name}, for {plan.KeepDays} days");
+    }
+
     // This uses a temporary configuration, so that a mistake does not disturb an archive that
     // works.
     private void CreateStanza(BackupPlan plan, Session local)
@@ -140,8 +159,9 @@ internal sealed class BackupSetup(LocalServer server, Output output)
 
     // Checks that every server reaches the repository. Read replicas are left out, because they
     // never archive, and may be delayed by hours.
-    private void RequireReach(Session primary)
+    private void RequireReach()
     {
+        using var primary = _cluster.OpenPrimary();
         string lsn = (string)primary.Value("pg_current_wal_lsn()")!;
         foreach (var member in _cluster.Members(primary)
             .Where(m => m.Role is not ("witness" or "replica")))
@@ -161,7 +181,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
                 : throw new CommandException(
                     ExitCode.Unfinished, $"node {member.NodeId} does not reach the repository",
                     "Every server's host needs pgBackRest, and the same repository: a directory "
-                        + "must be shared. Correct that, and run the same command again.",
+                        + "must be shared.",
                     problem));
         }
 
@@ -172,8 +192,9 @@ internal sealed class BackupSetup(LocalServer server, Output output)
     // The user's own archive_command stays, and so does its restore_command: pgraft uses that to
     // see whether a file that was refused is in the archive. pgBackRest runs first, because it
     // accepts the same file again when the user's command has failed and PostgreSQL retries.
-    private void Archive(PgBackRest tool, Session primary)
+    private void Archive(PgBackRest tool)
     {
+        using var primary = _cluster.OpenPrimary();
         string present = IsArchiving(primary)
             || PgBackRest.IsIn(Setting(primary, "archive_command"))
             ? Setting(primary, "archive_command")
@@ -211,7 +232,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         }
         catch (CommandException e)
         {
-            throw e.With(ExitCode.Unfinished, "Then run the same command again.");
+            throw e.With(ExitCode.Unfinished, "");
         }
 
         // The server that was the primary before becomes that again.
@@ -227,7 +248,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         new Orders(_cluster, quiet).Switchover(primaryId);
     }
 
-    private ExitCode BackUp(BackupPlan plan)
+    private void BackUp()
     {
         using (var primary = _cluster.OpenPrimary())
         {
@@ -239,7 +260,10 @@ internal sealed class BackupSetup(LocalServer server, Output output)
 
         BackupRun.OnPrimary(
             _cluster, BackupRun.Task, BackupRun.UnlessAny, new BackupRun(server).Make);
-        var tool = PgBackRest.Of(server, plan.Program);
+    }
+
+    private void SetCloneCommand(PgBackRest tool)
+    {
         using var session = _cluster.OpenPrimary();
         if (PgBackRest.IsIn(Setting(session, "restore_command"))
             && Setting(session, "pgraft.clone_command") is var clone
@@ -248,7 +272,5 @@ internal sealed class BackupSetup(LocalServer server, Output output)
             new Config(_cluster, output.WithoutResults()).Change(
                 [("pgraft.clone_command", $"{tool.CommandOfServers} --pg1-path=%p restore")]);
         }
-
-        return new BackupReport(_cluster, output).List(Catalog.Read(tool), isOwn: true);
     }
 }

@@ -15,12 +15,13 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
 
     /// <summary>In this step the member's files may name both addresses.</summary>
     public const string Changing = "Changing";
+    public const string Starting = "Starting";
 
     public override IReadOnlyList<Step> Steps =>
     [
         new(Progress.Preparing, Stop, () => Control.Start()),
         new(Changing, Change),
-        new("Starting", Start),
+        new(Starting, Start),
     ];
 
     private ClusterAccess Cluster => new(Server, Output);
@@ -132,7 +133,7 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
     }
 
     // A read replica needs no call: it has no vote, and sends its address with each report.
-    private void TellCluster(LocalMember moved) => Wait.For(Output, Options.StallLimit, () =>
+    public void TellCluster(LocalMember moved) => Wait.For(Output, Options.StallLimit, () =>
     {
         using var primary = Cluster.OpenPrimary();
         try

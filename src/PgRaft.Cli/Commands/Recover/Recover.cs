@@ -45,6 +45,7 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         var journal = Journal.Require(cluster.Server, "backup-and-recovery.md");
         var membership = journal.Membership;
         JsonObject own = [];
+        List<Step> steps = [];
         var others = journal.Progress.IsDone ? [] : journal.Progress.OldServers ?? [];
         if (journal.Progress is not { Verb: Promotion.Verb, IsDone: false })
         {
@@ -65,8 +66,11 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
                 others = RequireBest(local, own);
                 output.Step("State", "settings and stored keys as far as this member knows them");
                 Confirm(own, options.IsConfirmed);
-                Wait.WhileRefused(output, () => !local.IsTrue(HasMajority), () => local.Value(
-                    $"{local.Schema}.pgraft_recover_cluster($1)", membership.Cluster));
+                steps.Add(new("Leaving", () => LeaveOthers(membership.Cluster)));
+            }
+            else if (!(bool)own["is_primary"]!)
+            {
+                output.Proceed();
             }
         }
         else if (!IsPrimary())
@@ -84,17 +88,8 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
             new Runner(new Promotion(journal, options, output)).Complete();
         }
 
-        Wait.For(output, options.StallLimit, () =>
-        {
-            using var local = Session.OpenLocal(cluster.Server, Session.Patient);
-            string? reason = Generation.WhyNotPrimary(local);
-            if (reason is null)
-            {
-                NodeIds.Remember(local, others);
-            }
-
-            return reason;
-        });
+        steps.Add(new("Promoting", () => Promote(others, options)));
+        Runner.Complete(output, [.. steps]);
         output.Step("Cluster", $"{membership.Cluster} runs with this server alone");
         output.Step(
             "Next",
@@ -109,6 +104,27 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
     private static (long, ulong, bool) Rank(JsonObject server) => (
         (long?)server["timeline"] ?? 0, Wal.ParseLsn((string?)server["lsn"] ?? "") ?? 0,
         !(bool)server["is_replica"]!);
+
+    private void LeaveOthers(string name)
+    {
+        using var local = Session.OpenLocal(cluster.Server, Session.Patient);
+        Wait.WhileRefused(
+            output, () => !local.IsTrue(HasMajority),
+            () => local.Value($"{local.Schema}.pgraft_recover_cluster($1)", name));
+    }
+
+    private void Promote(Dictionary<int, Endpoint> others, SetupOptions options) =>
+        Wait.For(output, options.StallLimit, () =>
+        {
+            using var local = Session.OpenLocal(cluster.Server, Session.Patient);
+            string? reason = Generation.WhyNotPrimary(local);
+            if (reason is null)
+            {
+                NodeIds.Remember(local, others);
+            }
+
+            return reason;
+        });
 
     // For some seconds after the loss a member still believes in its majority. This returns when it
     // has noticed the loss, or when a majority has confirmed a read.

@@ -1,5 +1,8 @@
 // pgraft reinit: gives a standby a new copy of the database. It stays the same member, with its
 // votes and its configuration; the cluster does not count on it until it has caught up.
+//
+// A move cannot finish with data that does not start. So this takes its place, and tells the
+// cluster of the new address if the member's files have it already.
 // Threading: one thread. Failure: CommandException; see Runner.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
@@ -35,7 +38,13 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         using var turn = OperationTable.NewCopy.Begin(server, output, options);
         var journal = Journal.Require(server);
         var progress = journal.Progress;
-        if (progress.IsDone || (progress.Stage == Starting && server.Major is null)
+        if (progress is { Verb: Move.Verb, Stage: Move.Changing })
+        {
+            Turn.Refuse(Unfinished.On(server).First());
+        }
+
+        if (progress.IsDone || progress.Verb == Move.Verb
+            || (progress.Stage == Starting && server.Major is null)
             || (progress.Stage == Progress.Preparing && !Directory.Exists(progress.Old?.Aside)))
         {
             journal = Begin(journal, options, output);
@@ -56,7 +65,18 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         return ExitCode.Done;
     }
 
-    public override void Forget() => Journal.Enter(Progress.Done);
+    public override void Forget()
+    {
+        if (Progress.Moved is { } moved)
+        {
+            (Journal with { Progress = new() { Verb = Move.Verb, Moved = moved } })
+                .Enter(Move.Starting);
+        }
+        else
+        {
+            Journal.Enter(Progress.Done);
+        }
+    }
 
     private static Journal Begin(Journal earlier, SetupOptions options, Output output)
     {
@@ -74,6 +94,12 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         }
 
         var old = DataCopy.FindOld(server, installation);
+        var moved = earlier.Progress.IsDone ? null : earlier.Progress.Moved;
+        if (moved is not null)
+        {
+            output.Step("Move", $"ends with this command, at {membership.Member.Server}");
+        }
+
         output.Confirm(
             $"This stops the server, and sets the data in {server.Data} aside. Continue?",
             options.IsConfirmed);
@@ -87,6 +113,7 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
                 Verb = Verb,
                 WasRunning = isRunning,
                 Old = old,
+                Moved = moved is null ? null : membership.Member,
             },
         };
         journal.Save();
@@ -112,6 +139,11 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         }
 
         Control.Start();
+        if (Progress.Moved is { } moved)
+        {
+            new Move(Journal, Options, Output).TellCluster(moved);
+        }
+
         _database = new Admission(Cluster, Options.StallLimit, Output)
             .AwaitFollowing(Membership.Member.NodeId);
     }

@@ -13,12 +13,16 @@ using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Jobs;
 using PgRaft.Cli.Member;
+using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
 internal sealed class Rotate(SetupOptions options, LocalServer host, Output output)
 {
     public const string Verb = "rotate";
+
+    private const string Advice = "The old secrets may still be valid. Correct that, or remove a "
+        + "node that is lost, and run the same command again.";
 
     // Poolers ask for the authorities twice a second, and do not report when they have them. So the
     // rotation gives them this much time.
@@ -44,24 +48,22 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
 
         var servers = new RotatingServers(
             Access, secrets, options.StallLimit, output);
-        return Continuable(() =>
+        RotationState[] states = [];
+        string? missing = null;
+        Run(
+            new(Progress.Preparing, () => states = Prepare(servers, ownId)),
+            new("Replacing", () => ReplacePassword(servers, secrets, states)),
+            new("Closing", () => missing = FindMissingWitnesses(servers, secrets, [])));
+        if (missing is not null)
         {
-            if (Prepare(servers, ownId).All(state => state.StageIn(secrets) < RotationStage.Closed))
-            {
-                servers.ReplacePassword();
-                output.Step("Password", "is new; the old one's sessions and all tokens have ended");
-            }
+            output.Step("Witness", $"{missing}; the old ones stay valid until then");
+            var tokens = new Tokens(new(host, output), output);
+            Run(new Step("Inviting", () => tokens.Print(Tokens.UsualTime, Verb)));
+            return ExitCode.Unfinished;
+        }
 
-            if (FindMissingWitnesses(servers, secrets, []) is { } missing)
-            {
-                output.Step("Witness", $"{missing}; the old ones stay valid until then");
-                new Tokens(new(host, output), output).Print(Tokens.UsualTime, Verb);
-                return ExitCode.Unfinished;
-            }
-
-            Finish(servers, secrets, ownId);
-            return Report(secrets);
-        });
+        Run(LastSteps(servers, secrets, ownId));
+        return Report(secrets);
     }
 
     /// <param name="contact">Any server.</param>
@@ -91,35 +93,37 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
                     + "the witness join again.");
         }
 
-        return Continuable(() =>
-        {
-            _host.Advance(secrets with { Stage = RotationStage.Switched });
-            output.Step("Witness", $"node {ownId} has the new secrets");
-            Wait.For(output, options.StallLimit, () =>
-            {
-                string? missing = FindMissingWitnesses(servers, secrets, [ownId]);
-                Wait.Pause(missing is null ? TimeSpan.Zero : WitnessesRest);
-                return missing;
-            });
-            Finish(servers, secrets, lastId: 0);
-            _host.Advance(secrets with { Stage = RotationStage.Finished });
-            return Report(secrets);
-        });
+        output.Proceed();
+        Run([
+            new("Taking", () => _host.Advance(secrets with { Stage = RotationStage.Switched })),
+            new("Closing", () => AwaitWitnesses(servers, secrets, ownId)),
+            .. LastSteps(servers, secrets, lastId: 0),
+            new("Cleaning", () => _host.Advance(secrets with { Stage = RotationStage.Finished })),
+        ]);
+        return Report(secrets);
     }
 
-    private static ExitCode Continuable(Func<ExitCode> work)
+    private void Run(params Step[] steps) =>
+        Runner.Complete(output, [.. steps.Select(step => step with { Advice = () => Advice })]);
+
+    private void ReplacePassword(RotatingServers servers, NewSecrets secrets, RotationState[] all)
     {
-        try
+        if (all.All(state => state.StageIn(secrets) < RotationStage.Closed))
         {
-            return work();
+            servers.ReplacePassword();
+            output.Step("Password", "is new; the old one's sessions and all tokens have ended");
         }
-        catch (CommandException e) when (e.Code != ExitCode.Refused)
+    }
+
+    private void AwaitWitnesses(RotatingServers servers, NewSecrets secrets, int ownId)
+    {
+        output.Step("Witness", $"node {ownId} has the new secrets");
+        Wait.For(output, options.StallLimit, () =>
         {
-            throw e.With(
-                ExitCode.Unfinished,
-                "The old secrets may still be valid. Correct that, or remove a node that is lost, "
-                    + "and run the same command again.");
-        }
+            string? missing = FindMissingWitnesses(servers, secrets, [ownId]);
+            Wait.Pause(missing is null ? TimeSpan.Zero : WitnessesRest);
+            return missing;
+        });
     }
 
     // If this host's server is down, no job keeps its password file right.
@@ -195,6 +199,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
         // stage.
         if (pending is not null && pending.Secret == enrollment.Secret && pending.Id != secrets.Id)
         {
+            output.Proceed();
             _host.Advance(pending with { Stage = RotationStage.Finished });
         }
 
@@ -202,24 +207,27 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
     }
 
     // The host of the command keeps the new secrets longest, so that the command can continue.
-    private void Finish(RotatingServers servers, NewSecrets secrets, int lastId)
-    {
-        servers.Until(() =>
+    private Step[] LastSteps(RotatingServers servers, NewSecrets secrets, int lastId) =>
+    [
+        new("Spreading", () => servers.Until(() =>
         {
             using var primary = servers.OpenPrimary();
             bool hasPoolers = primary.IsTrue("EXISTS (SELECT FROM pgraft.poolers)");
             Wait.Pause(hasPoolers ? PoolersTime : TimeSpan.Zero);
-        });
-        servers.Advance(RotationStage.Switched);
-        output.Step("Servers", "all require the new secret");
-        servers.Until(() =>
+        })),
+        new("Switching", () =>
+        {
+            servers.Advance(RotationStage.Switched);
+            output.Step("Servers", "all require the new secret");
+        }),
+        new("Sealing", () => servers.Until(() =>
         {
             servers.RevokeTokens();
             using var primary = servers.OpenPrimary();
             PlanStore.Of(primary).Reseal(PlanKeys.In(host.Home).WithFirst(secrets.Secret));
-        });
-        servers.Advance(RotationStage.Finished, lastId: lastId);
-    }
+        })),
+        new("Finishing", () => servers.Advance(RotationStage.Finished, lastId: lastId)),
+    ];
 
     private ExitCode Report(NewSecrets secrets)
     {

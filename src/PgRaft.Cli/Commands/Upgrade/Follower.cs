@@ -89,10 +89,10 @@ internal sealed class Follower(Journal journal, SetupOptions options, Output out
         };
         if (Files.Read($"{witness.Home}/{Secrets.Secret}") != cluster.Secret)
         {
-            WitnessRemoval.Run(options, witness, output.WithoutResults());
+            new WitnessSetup(options, witness, output.WithoutResults()).Remove();
         }
 
-        return new WitnessJoin(options, witness, output).Run(contact, token);
+        return new WitnessSetup(options, witness, output).Join(contact, token);
     }
 
     // A join that has begun needs no token. That may have expired, or the primary may take none

@@ -97,7 +97,7 @@ internal sealed class PoolerSteward(Supervisor supervisor, Volume volume, Wishes
         {
             try
             {
-                return (server, PoolerJoin.Identify(server, token));
+                return (server, PoolerSetup.Identify(server, token));
             }
             catch (CommandException)
             {

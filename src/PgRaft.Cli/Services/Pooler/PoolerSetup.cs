@@ -1,5 +1,5 @@
-// pgraft join --pooler. The token only creates the pooler's role: no secret of the members is asked
-// for. The pooler's name and password are on disk before that, so each step can be repeated.
+// A pooler's part of "join --pooler" and "remove --here". The token only creates the pooler's role:
+// no secret of the members is asked for. The pooler's name and password are on disk before that.
 // Threading: one thread. Failure: CommandException; the same command continues.
 using System.Net;
 using System.Security.Cryptography;
@@ -12,8 +12,7 @@ using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Services;
 
-internal sealed class PoolerJoin(
-    SetupOptions options, string? poolMode, LocalServer pooler, Output output)
+internal sealed class PoolerSetup(SetupOptions options, LocalServer pooler, Output output)
 {
     private const int UsualPort = 6432;
     private const int CertificateYears = 30;
@@ -24,30 +23,24 @@ internal sealed class PoolerJoin(
     private static readonly TimeSpan StartLimit = TimeSpan.FromSeconds(20);
 
     private readonly string _home = pooler.Home;
+    private readonly ServiceSteps _steps = new(OwnService.Pooler, options, pooler, output);
 
-    public ExitCode Run(Endpoint contact, JoinToken token)
+    public ExitCode Join(Endpoint contact, JoinToken token, string? poolMode)
     {
         string systemId = Identify(contact, token);
         using var turn = OperationTable.PoolerJoining.Begin(pooler, output, options);
-        bool isRunning = Files.Exists($"{_home}/{PoolerSettings.FileName}")
-            && OwnService.Pooler.IsRunning(pooler);
-        var settings = Plan(contact, systemId, isRunning);
+        var settings = Plan(contact, systemId, poolMode);
         var version = PgBouncer.VersionOf(settings.Program);
-        settings.Write(_home);
-        WriteOwnFiles(settings);
-        var primary = Wait.Get(output, options.StallLimit, () => Add(settings, contact, token));
-        using var own = settings.Open(primary, Session.Patient);
-        RequireVerifiable(settings, own);
-        string log = isRunning ? "its log" : OwnService.Pooler.Start(pooler, settings.Port, output);
-        output.Step("Pooler", $"{settings.Name}, PgBouncer {version}, {settings.PoolMode} mode");
-        if (settings.PoolMode != "session" && version < PgBouncerFiles.FirstWithPreparedStatements)
+        var primary = contact;
+        void Prepare()
         {
-            output.Step(
-                "Warning", $"this PgBouncer {Drivers.PreparedDanger}. Use 1.21 or later, or follow "
-                    + "\"pgraft uri --for DRIVER\" in every application.");
+            settings.Write(_home);
+            WriteOwnFiles(settings);
+            primary = Wait.Get(output, options.StallLimit, () => Add(settings, contact, token));
+            RequireVerifiable(settings, primary);
         }
 
-        AwaitServing(own, log);
+        _steps.Join(settings.Port, Prepare, () => AwaitServing(settings, version, primary));
         output.Result(
             new JsonObject
             {
@@ -59,6 +52,20 @@ internal sealed class PoolerJoin(
                 + $"DATABASE{ClientString.StandbySuffix} to a standby.\nThe servers' login rules "
                 + "must admit your users from this host, with scram-sha-256.");
         return ExitCode.Done;
+    }
+
+    public ExitCode Remove()
+    {
+        var settings = PoolerSettings.Read(_home);
+        using var turn = OperationTable.ServiceLeaving.Begin(pooler, output, options);
+        output.Confirm(
+            $"Disconnect the clients of {settings.Endpoint}, and delete this pooler?",
+            options.IsConfirmed);
+        return _steps.Remove(
+            settings.Name, $"{settings.Port}", () => Leave(settings), $".s.PGSQL.{settings.Port}",
+            PgBouncerFiles.Users, PgBouncerFiles.Main, PgBouncerFiles.Local,
+            PgBouncerFiles.Authorities, PgBouncerFiles.Certificate, PgBouncerFiles.Key,
+            ClusterWatch.FileName);
     }
 
     public static string Identify(Endpoint contact, JoinToken token)
@@ -95,11 +102,10 @@ internal sealed class PoolerJoin(
             : throw new CommandException(ExitCode.Unavailable, "the cluster has no primary");
     }
 
-    private PoolerSettings Plan(Endpoint contact, string systemId, bool isRunning)
+    private PoolerSettings Plan(Endpoint contact, string systemId, string? poolMode)
     {
-        var before = Files.Exists($"{_home}/{PoolerSettings.FileName}")
-            ? PoolerSettings.Read(_home)
-            : Begin(contact, systemId);
+        bool isNew = !Files.Exists($"{_home}/{PoolerSettings.FileName}");
+        var before = isNew ? Begin(contact, systemId) : PoolerSettings.Read(_home);
         var asked = before with
         {
             Address = options.Address ?? before.Address,
@@ -113,7 +119,7 @@ internal sealed class PoolerJoin(
                 ? ("belongs to another cluster", "Name another directory with -D.")
             : (options.Port ?? before.Port) != before.Port
                 ? ($"has port {before.Port}", "Remove it first, or add another with -D.")
-            : isRunning && asked != before
+            : !isNew && asked != before && OwnService.Pooler.IsRunning(pooler)
                 ? ("runs with other options", "Stop it, and run this command again.")
             : null;
         if (obstacle is var (problem, hint))
@@ -128,14 +134,7 @@ internal sealed class PoolerJoin(
 
     private PoolerSettings Begin(Endpoint contact, string systemId)
     {
-        if (Files.List(_home).Any(path => Path.GetFileName(path)
-            is not ("lock" or $"{PoolerSettings.FileName}.pgraft-new")))
-        {
-            throw new CommandException(
-                ExitCode.Refused, $"\"{_home}\" is not empty, and no pooler",
-                "Name another directory with -D.");
-        }
-
+        _steps.RequireEmpty("pooler", $"{PoolerSettings.FileName}.pgraft-new");
         string address = options.Address ?? Network.AddressTowards(contact);
         var own = Network.RequireOwn(address);
         int port = Network.ChoosePort(
@@ -187,8 +186,9 @@ internal sealed class PoolerJoin(
         }
     }
 
-    private static void RequireVerifiable(PoolerSettings settings, Session own)
+    private static void RequireVerifiable(PoolerSettings settings, Endpoint primary)
     {
+        using var own = settings.Open(primary, Session.Patient);
         var answer = own.Value("pgraft.pooler_poll('starting', '')")!;
         var certificate = new ServerCertificate(own.Server.Host, own.Certificates);
         string authority = PoolerLogins.Of("", answer["logins"]!).Authority;
@@ -212,21 +212,48 @@ internal sealed class PoolerJoin(
         }
     }
 
-    private void AwaitServing(Session own, string log)
+    private void AwaitServing(PoolerSettings settings, Version version, Endpoint primary)
+    {
+        output.Step("Pooler", $"{settings.Name}, PgBouncer {version}, {settings.PoolMode} mode");
+        if (settings.PoolMode != "session" && version < PgBouncerFiles.FirstWithPreparedStatements)
+        {
+            output.Step(
+                "Warning", $"this PgBouncer {Drivers.PreparedDanger}. Use 1.21 or later, or follow "
+                    + "\"pgraft uri --for DRIVER\" in every application.");
+        }
+
+        using var own = settings.Open(primary, Session.Patient);
+        Wait.For(output, StartLimit, () => (string?)own.Value("""
+            (SELECT split_part(application_name, ': ', 2) FROM pg_stat_activity
+            WHERE usename = session_user AND pid <> pg_backend_pid()
+            ORDER BY state_change DESC LIMIT 1)
+            """) is var state && state == PoolerService.Serving
+            ? null
+            : $"the pooler's state is \"{(state is null or "" ? "not connected" : state)}\"");
+    }
+
+    private void Leave(PoolerSettings settings)
+    {
+        if (!ClusterWatch.ReadServers(_home).Values.Any(server => Leave(settings, server)))
+        {
+            output.Step(
+                "Warning", "no primary has accepted this pooler. If \"pgraft status\" still shows "
+                    + $"it, run \"pgraft remove {settings.Name}\" on a server's host.");
+        }
+    }
+
+    // Asks one server to drop the pooler's role. Only the primary can do that.
+    private static bool Leave(PoolerSettings settings, Endpoint server)
     {
         try
         {
-            Wait.For(output, StartLimit, () => (string?)own.Value("""
-                (SELECT split_part(application_name, ': ', 2) FROM pg_stat_activity
-                WHERE usename = session_user AND pid <> pg_backend_pid()
-                ORDER BY state_change DESC LIMIT 1)
-                """) is var state && state == PoolerService.Serving
-                ? null
-                : $"the pooler's state is \"{(state is null or "" ? "not connected" : state)}\"");
+            using var session = settings.Open(server, Session.Brief);
+            session.AllowWrites();
+            return session.IsTrue("pgraft.remove_pooler($1)", settings.Name);
         }
-        catch (CommandException e)
+        catch (CommandException)
         {
-            throw e.With(ExitCode.Unfinished, $"See {log}, and run the same command again.");
+            return false;
         }
     }
 }

@@ -1,5 +1,5 @@
-// pgraft join --witness. The replication password is used to add the witness, and is not kept. The
-// vote comes last.
+// A witness's part of "join --witness" and "remove --here". The vote comes last. The replication
+// password is used to add the witness, and is not kept, so a server has to take it out again.
 // Threading: one thread. Failure: CommandException; the same command continues.
 using System.Globalization;
 using PgRaft.Cli.Client;
@@ -9,17 +9,26 @@ using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
-internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Output output)
+internal sealed class WitnessSetup(SetupOptions options, LocalServer witness, Output output)
 {
     private static readonly string[] OfServers =
         ["pgraft.data_dir", "pgraft.manage_replication", "pgraft.replication_conninfo"];
 
     private readonly WitnessSettings _settings = new(witness);
+    private readonly ServiceSteps _steps = new(OwnService.Witness, options, witness, output);
 
-    public ExitCode Run(Endpoint contact, JoinToken token)
+    public ExitCode Join(Endpoint contact, JoinToken token)
     {
         var enrollment = TokenLogin.Fetch(contact, token);
-        RequireOwnDirectory(enrollment);
+
+        // A join that has begun is recognized by the secret, which it writes first. A server's
+        // directory has the secret too, but also a password file.
+        if (Files.Read($"{witness.Home}/{Secrets.Secret}") != enrollment.Secret
+            || Files.Exists(witness.PasswordFile))
+        {
+            _steps.RequireEmpty("witness of this cluster", "secret.pgraft-new", RunSocket.Name);
+        }
+
         using var turn = OperationTable.WitnessJoining.Begin(witness, output, options);
         var cluster = new ClusterAccess(witness, output)
         {
@@ -28,43 +37,48 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         };
         turn.Reserve(cluster);
         using var primary = Wait.Get(output, options.StallLimit, cluster.OpenPrimary);
-        var member = Files.Exists(_settings.OwnFile)
-            ? Resume()
-            : Begin(contact, enrollment, primary);
-        string log = OwnService.Witness.IsRunning(witness)
-            ? "its log"
-            : OwnService.Witness.Start(witness, member.RaftPort, output);
-        output.Step("Witness", $"node {member.NodeId} at {member.Address}:{member.RaftPort}");
+        bool isNew = !Files.Exists(_settings.OwnFile);
+        var member = isNew ? Plan(contact, enrollment, primary) : Resume();
         var admission = new Admission(cluster, options.StallLimit, output);
-        try
+        _steps.Join(member.RaftPort, isNew ? () => Write(member, enrollment) : Step.Nothing, () =>
         {
+            output.Step("Witness", $"node {member.NodeId} at {member.Address}:{member.RaftPort}");
             admission.Add(member, primary);
-        }
-        catch (CommandException e)
-        {
-            throw e.With(ExitCode.Unfinished, $"See {log}, and run the same command again.");
-        }
-
+        });
         var result = admission.AwaitFollowing(member.NodeId);
         output.Result(result, $"Node {member.NodeId} has joined. {Admission.Outlook(result)}");
         return ExitCode.Done;
     }
 
-    // A join that has begun is recognized by the secret, which it writes first. A server's
-    // directory has the secret too, but also a password file.
-    private void RequireOwnDirectory(Enrollment enrollment)
+    public ExitCode Remove()
     {
-        bool isBegun = Files.Read($"{witness.Home}/{Secrets.Secret}") == enrollment.Secret
-            && !Files.Exists(witness.PasswordFile);
-        if (!isBegun && Files.List(witness.Home).Any(
-                path => Path.GetFileName(path)
-                    is not ("lock" or "secret.pgraft-new" or RunSocket.Name)))
+        var settings = _settings.ReadOwn();
+        string id = settings.GetValueOrDefault("pgraft.node_id", "1");
+        string advice = $"Run \"pgraft remove {id}\" on a server's host";
+        using var turn = OperationTable.ServiceLeaving.Begin(witness, output, options);
+        bool isRunning = OwnService.Witness.IsRunning(witness);
+        bool? isMember = null;
+        Wait.WhileRefused(output, () => isMember is null, () =>
         {
-            throw new CommandException(
-                ExitCode.Refused,
-                $"\"{witness.Home}\" is not empty, and no witness of this cluster",
-                "Name another directory with -D.");
+            if (isRunning && (isMember = CoreSocket.IsMember(witness.RaftDirectory)) is not false)
+            {
+                throw new CommandException(
+                    ExitCode.Refused,
+                    $"this witness is node {id}, and has not heard of its removal",
+                    $"{advice} first. If the cluster is gone, stop the witness first.");
+            }
+        });
+
+        if (!isRunning)
+        {
+            output.Step("Warning", $"the witness is down, and may still be a member. {advice}.");
         }
+
+        output.Confirm($"Delete the witness in {witness.Home}?", options.IsConfirmed);
+        return _steps.Remove(
+            int.TryParse(id, out int number) ? number : null,
+            settings.GetValueOrDefault("pgraft.port"), () => SetupLock.Clear(witness),
+            "cluster.conf");
     }
 
     private LocalMember Resume()
@@ -86,14 +100,18 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
             $"Its settings are in {_settings.OwnFile}.");
     }
 
-    private LocalMember Begin(Endpoint contact, Enrollment enrollment, Session primary)
+    private LocalMember Plan(Endpoint contact, Enrollment enrollment, Session primary)
     {
         SetupLock.RequireFit(witness);
         var member = LocalMember.Plan(
-        options, options.Address ?? Network.AddressTowards(contact), 0);
+            options, options.Address ?? Network.AddressTowards(contact), 0);
         Secrets.Check(member, enrollment);
         JoinPlan.RequireNewPlace(primary, member);
-        member = member with { NodeId = Admission.ReserveNodeId(primary, member) };
+        return member with { NodeId = Admission.ReserveNodeId(primary, member) };
+    }
+
+    private void Write(LocalMember member, Enrollment enrollment)
+    {
         Files.Delete($"{witness.Home}/{Secrets.Certificate}");
         new Secrets(witness).Take(enrollment, member);
         string[] shared =
@@ -106,6 +124,5 @@ internal sealed class WitnessJoin(SetupOptions options, LocalServer witness, Out
         Files.Write(
             _settings.OwnFile,
             string.Concat(settings.Select(s => ConfigText.Line(s.Key, s.Value))));
-        return member;
     }
 }
