@@ -21,7 +21,22 @@ public sealed class RecoverTests : ProgramTest
 
         await Task.WhenAll(first.CrashAsync(), second.CrashAsync());
         await third.AwaitAsync(4, "run \"pgraft recover\"", "status");
+        if (mode == "sync")
+        {
+            // This is what a command leaves that is killed after its first step.
+            await Poll.UntilAsync(
+                "it is alone",
+                () => third.TrySqlAsync("""
+                    SELECT pgraft_recover_cluster(current_setting('pgraft.cluster_id'))
+                    FROM pgraft.health WHERE NOT quorum;
+                    SELECT 'members: ' || count(*) FROM pgraft.nodes
+                    """),
+                answer => answer.Contains("members: 1"), TimeSpan.FromSeconds(120));
+            await third.AwaitAsync(4, "If \"pgraft recover\" was interrupted", "status");
+        }
+
         await third.AwaitAsync(0, "runs with this server alone", "recover");
+        await third.ExpectAsync(0, "\"pgraft recover\" on node 3 has finished", "history");
 
         // It is run again as after an interruption.
         var again = await third.JsonAsync("recover");

@@ -152,6 +152,17 @@ public sealed class RunnerTests : IDisposable
         Assert.Empty(_calls);
     }
 
+    [Fact]
+    public void A_session_that_was_ended_names_its_server_and_the_way_to_continue()
+    {
+        var error = CommandException.From(
+            new Npgsql.PostgresException("terminating", "FATAL", "FATAL", "57P01"), new("db1", 1));
+
+        Assert.Equal((ExitCode.Unfinished, "57P01"), (error.Code, error.SqlState));
+        Assert.Contains("db1:1 has ended the session", error.Message);
+        Assert.Contains("repeat the command", error.Hint);
+    }
+
     private void Write(string verb, string stage)
     {
         Directory.CreateDirectory(Server.Home);

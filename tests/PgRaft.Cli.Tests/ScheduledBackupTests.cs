@@ -18,7 +18,9 @@ public sealed class ScheduledBackupTests : BackupTest
         await first.ExpectAsync(5, "node 2 does not reach", "backup", "setup", "--repo", Repo);
         Assert.Equal("(disabled)", await first.SqlAsync("SHOW archive_command"));
         Directory.Delete(blocked);
-        await sites[1].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        Assert.Contains("no WAL goes to", (await sites[2].TryRunAsync(["status"])).Output);
+        Assert.DoesNotContain(
+            "no WAL goes to", await sites[1].ExpectAsync(0, "Restorable from", "backup", "setup"));
         Assert.Equal("f", await first.SqlAsync("SELECT pg_is_in_recovery()"));
 
         var late = await AddAsync(invitation);

@@ -43,6 +43,21 @@ internal sealed class CommandException(
         _ => new(ExitCode.Unfinished, "internal error", "Please report it.", error.ToString()),
     };
 
+    /// <summary>For the failure of a statement. PostgreSQL's own message for a session that it has
+    /// ended names neither the server nor a way to continue.</summary>
+    public static CommandException From(NpgsqlException error, Endpoint server) =>
+        error is PostgresException { SqlState: PostgresErrorCodes.AdminShutdown } ended
+            ? new(
+                ExitCode.Unfinished,
+                $"the server at {server} has ended the session, and the outcome is unknown",
+                "A switchover, a stop of that server and \"pgraft rotate\" end sessions. Look at "
+                    + "\"pgraft status\", and repeat the command if its work is not done.",
+                ended.MessageText)
+            {
+                SqlState = ended.SqlState,
+            }
+            : From(error);
+
     /// <summary>Returns the same failure with another exit code and additional advice.</summary>
     public CommandException With(ExitCode newCode, string advice) =>
         new(newCode, Message, $"{hint} {advice}".Trim(), detail) { SqlState = SqlState };

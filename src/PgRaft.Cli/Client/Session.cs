@@ -201,7 +201,7 @@ internal sealed class Session : IDisposable
         }
         catch (NpgsqlException e)
         {
-            throw CommandException.From(e);
+            throw CommandException.From(e, Server);
         }
         catch (InvalidOperationException)
         {

@@ -13,13 +13,18 @@ internal sealed class BackupReport(ClusterAccess? cluster, Output output)
     public const string HasNone = "(SELECT last_backup_at IS NULL FROM pgraft.backup_plan)";
 
     // Only the primary knows when it last archived WAL. A backup counts as overdue only after an
-    // extra hour, because making it takes time too.
-    private const string Query = """
+    // extra hour, because making it takes time too. While archive_mode is off, PostgreSQL shows the
+    // command as "(disabled)". A read replica never archives, and cannot tell.
+    private const string Query = $"""
         SELECT repository, extract(epoch FROM every)::float8 AS every_seconds,
             extract(epoch FROM keep)::float8 AS keep_seconds, last_backup_at, restorable_from,
             CASE WHEN NOT pg_is_in_recovery() THEN last_archived_time END AS archived_at,
             coalesce(now() > last_backup_at + 2 * every + '1 hour', false) AS is_overdue,
-            failed_at, failure, verified_at, verify_failure
+            failed_at, failure, verified_at, verify_failure,
+            CASE WHEN NOT EXISTS (SELECT FROM pg_settings
+                WHERE name = 'pgraft.replica_of' AND setting <> '') THEN
+                strpos(current_setting('archive_command'), '--stanza={PgBackRest.Stanza}') > 0
+            END AS is_archiving
         FROM pgraft.backup_plan, pg_stat_archiver
         """;
 
@@ -127,6 +132,14 @@ internal sealed class BackupReport(ClusterAccess? cluster, Output output)
     {
         const string Again = "Correct the cause, and run \"pgraft backup\".";
         List<(string, string)> problems = [];
+        if ((bool?)plan["is_archiving"] == false)
+        {
+            problems.Add((
+                "no WAL goes to the repository. Unless one of them is still running, run \"pgraft "
+                    + "backup setup\" or \"pgraft backup end\"",
+                "One of them has not finished, or the archive's settings were changed."));
+        }
+
         if (plan["failure"] is { } failure)
         {
             string at = TextTable.Time(plan["failed_at"]);

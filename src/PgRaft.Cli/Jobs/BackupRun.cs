@@ -187,6 +187,7 @@ internal sealed class BackupRun(LocalServer server)
     {
         var local = OpenOwn();
         var files = new ClusterFiles(server.Data);
+        string? password = HostLogin.IsSuperuser(local) ? null : Files.Read(server.PasswordFile);
         try
         {
             var tool = BackupPlan.Require(server, local).Configure(server, local);
@@ -208,6 +209,13 @@ internal sealed class BackupRun(LocalServer server)
                 ("last_backup_at", PlanStore.Now), ("failed_at", null), ("failure", null),
                 ("restorable_from", $"{catalog.Usable.First().Ended.AddSeconds(1):O}"));
             return catalog;
+        }
+        catch (CommandException e)
+            when (password is not null && password != Files.Read(server.PasswordFile))
+        {
+            string cause = $"\"pgraft rotate\" has ended the backup's login: {e.Message}";
+            TryRecordFailure(cause);
+            throw new CommandException(e.Code, cause, "Run \"pgraft backup\" after the rotation.");
         }
         catch (Exception e) when (e is CommandException or IOException)
         {

@@ -98,6 +98,10 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             status["unfinished"] = FindUnfinished(isRemoved);
             status["is_outside"] = cluster.IsLeftBehind
                 || (isInformed && IsOutside(status["members"]!.AsArray(), journal));
+            status["unfinished"] ??= isInformed && AwaitsPromotion(status, journal)
+                ? "This server is the only member, and is not promoted. If \"pgraft recover\" was "
+                    + "interrupted, run it again."
+                : null;
         }
         catch (Exception e) when (e is CommandException or IOException)
         {
@@ -118,6 +122,15 @@ internal sealed class Status(ClusterAccess cluster, Output output)
             ? $"A major upgrade has begun at {TextTable.Time(time)}. When the primary has finished "
                 + $"it, run the command that it prints: \"{UpgradeProgress.FollowCommand}\"."
             : null;
+
+    // A recovery on a member keeps no journal, and this is the state between its two steps.
+    private static bool AwaitsPromotion(JsonObject status, Journal? journal) =>
+        (bool?)status["takes_writes"] == false && (bool?)status["is_outside"] == false
+        && status["members"]!.AsArray().Where(m => (string?)m!["role"] != MemberRows.Replica)
+            .ToArray() is [{ } only]
+        && (int?)only["node_id"] == journal?.Membership.Member.NodeId
+        && ((string?)only["role"] != "primary"
+            || (string?)status["reason_code"] == ReasonCodes.NoCandidate);
 
     // After a recovery the others may answer for a cluster that this server is no longer part of,
     // and another host may have its node id there.
