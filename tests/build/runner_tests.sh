@@ -92,3 +92,15 @@ test_verify_leaves_the_analyzers_out_only_if_they_have_passed_in_the_build_of_th
     "${run[@]}" PGRAFT_ANALYZE=1 tree/build/test.sh "${tiers[@]}" >/dev/null 2>&1 || :
     [ "$(xargs <events)" = 'false [] true [yes] true false []' ] || fail "ran: $(xargs <events)"
 }
+
+# .ci/run calls make twice, so each test counts twice.
+test_ci_fails_if_a_test_is_skipped_because_the_machine_lacks_something()
+{
+    local -a run=(env "PATH=$PWD/bin:$PATH" tree/.ci/run)
+    install -D "$PGRAFT_ROOT/.ci/run" tree/.ci/run
+    stand_in bin/make "cat '$PWD/printed'"
+    printf '%s\n' 'A [SKIP]' '  standbys decode from 16 on' '1 passed, 0 failed, 1 skipped' >printed
+    succeed "${run[@]}"
+    printf '%s\n' 'B [SKIP]' '  no loop device' '1 passed, 0 failed, 2 skipped' >>printed
+    refuse '2 passed, 2 failed, 2 skipped' "${run[@]}"
+}

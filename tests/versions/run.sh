@@ -119,7 +119,11 @@ count_results()
         missing=$((missing - 1))
     done <"$report"
     bad=$((bad + missing))
-    [ "$bad" -eq 0 ] || cat "$report" >&2
+    if [ "$bad" -eq 0 ]; then
+        grep -aF -A 1 '[SKIP]' "$report" >&2 || :
+    else
+        cat "$report" >&2
+    fi
     say "== $name: $good passed, $bad failed, $left skipped"
     passed=$((passed + good))
     failed=$((failed + bad))
