@@ -229,8 +229,11 @@ main()
     CLEAN_ROOT=$CACHE/debian-postgresql-$MAJOR
     WORK=$(mktemp -d /var/tmp/pgraft-packages.XXXXXX)
     trap finish EXIT
-    install_missing_tools
-    make_clean_debian
+    # The RPM is installed into an empty directory.
+    if [ "$*" != rpm ]; then
+        install_missing_tools
+        make_clean_debian
+    fi
     for name in "$@"; do
         declare -F "test_$name" >/dev/null || die "no such test: $name"
         run_test "$name"
