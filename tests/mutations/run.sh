@@ -182,7 +182,8 @@ passed=0
 failed=0
 
 copy_tree() {
-    cp -r "$top"/{src,shim,build,Makefile,PgRaft.sln,global.json,.editorconfig,pgraft.control} "$work/"
+    cp -r "$top"/{src,shim,build,LICENSE,Makefile,PgRaft.sln,global.json,.editorconfig} \
+        "$top"/pgraft{.control,--*.sql} "$work/"
     mkdir "$work"/{tests,guards,logs,passed}
     cp -r "$top/tests/Directory.Build.props" "$top"/tests/PgRaft.* "$top/tests/abi" "$work/tests/"
     cp "$top/tests/mutations/mutations.txt" "$work/"
