@@ -122,7 +122,7 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
         for (long endMs = Environment.TickCount64 + AwaitMs; Environment.TickCount64 < endMs;)
         {
             // The process is looked for first, because it writes its answer before it ends.
-            bool isRunning = Directory.Exists($"/proc/{ticket}/cwd/.");
+            bool isRunning = Directory.Exists($"{Processes.DirectoryOf(ticket)}/.");
             if (Files.TryRead($"{Answers}/{ticket}") is [var code, .. var text])
             {
                 Files.Delete($"{Answers}/{ticket}");

@@ -26,9 +26,14 @@ internal static class Processes
 
     public static string TitleOf(int pid) => Read($"{pid}/cmdline").Replace('\0', ' ').Trim();
 
-    public static IEnumerable<int> ChildrenOf(int parent) => Files.Names("/proc")
-        .Select(name => int.TryParse(name, out int pid) ? pid : 0)
-        .Where(pid => StatOf(pid)?[Parent] == $"{parent}");
+    /// <summary>A path that leads to the process's working directory while it runs.</summary>
+    public static string DirectoryOf(int pid) => $"/proc/{pid}/cwd";
+
+    public static IEnumerable<int> All() => Files.Names("/proc")
+        .Select(name => int.TryParse(name, out int pid) ? pid : 0).Where(pid => pid > 0);
+
+    public static IEnumerable<int> ChildrenOf(int parent) =>
+        All().Where(pid => StatOf(pid)?[Parent] == $"{parent}");
 
     private static string[]? StatOf(int pid) =>
         Read($"{pid}/stat").Split(") ") is [_, .., var rest] ? rest.Split(' ') : null;

@@ -137,8 +137,8 @@ internal sealed partial class CopyTablespaces(string directory, Places? places)
     private bool IsBesideServer(Installation installation)
     {
         string? systemId = installation.SystemId(directory);
-        return Files.Names("/proc").Where(name => name.All(char.IsAsciiDigit))
-            .Select(pid => $"/proc/{pid}/cwd").Concat(ServerFinder.All().Select(s => s.Data))
+        return Processes.All().Select(Processes.DirectoryOf)
+            .Concat(ServerFinder.All().Select(s => s.Data))
             .Where(data => File.Exists($"{data}/{ControlFile.Name}")).DistinctBy(Libc.RealPath)
             .Any(data => !Files.IsSameFile(data, directory)
                 && installation.SystemId(data) == systemId);

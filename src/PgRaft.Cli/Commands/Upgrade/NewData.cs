@@ -185,11 +185,9 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
     // If an earlier run of this program was killed, its pg_upgrade may still be at work here.
     private void Remove()
     {
-        Wait.For(output, stallLimit, () => Files.Names("/proc")
-            .FirstOrDefault(pid => pid.All(char.IsAsciiDigit)
-                && Files.IsSameFile($"/proc/{pid}/cwd", Scripts)) is { } found
-            ? $"process {found} of an earlier pg_upgrade still runs"
-            : null);
+        Wait.For(output, stallLimit, () => Processes.All()
+            .Where(pid => Files.IsSameFile(Processes.DirectoryOf(pid), Scripts))
+            .Select(pid => $"process {pid} of an earlier pg_upgrade still runs").FirstOrDefault());
         if (new LocalServer(Directory, Directory).Postmaster is not null)
         {
             sides.New.Installation.Run(new("pg_ctl", "stop", "--mode=immediate", "-D", Directory));

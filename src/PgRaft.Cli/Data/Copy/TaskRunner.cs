@@ -4,7 +4,6 @@
 // blocked SIGTERM in it. So a request to stop stays pending, and is acted on only where the work
 // can be left without a loss.
 // Threading: one thread. Failure: ToolException; OperationCanceledException for a stop.
-using System.Globalization;
 using System.Runtime.InteropServices;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
@@ -179,10 +178,9 @@ internal sealed class TaskRunner(string binDirectory, TaskProgress progress) : I
     // would write into the next copy.
     private static void EndWhatIsLeft()
     {
-        foreach (string name in Files.Names("/proc"))
+        foreach (int other in Processes.All())
         {
-            if (int.TryParse(name, CultureInfo.InvariantCulture, out int other)
-                && other != Environment.ProcessId && getpgid(other) == Environment.ProcessId)
+            if (other != Environment.ProcessId && getpgid(other) == Environment.ProcessId)
             {
                 _ = kill(other, SignalKill);
             }
