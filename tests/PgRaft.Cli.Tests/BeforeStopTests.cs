@@ -1,5 +1,4 @@
 // pgraft before-stop on real servers. Its unit runs under a real systemd in tests/hosts.
-using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Commands;
 using PgRaft.Cli.Member;
@@ -18,12 +17,8 @@ public sealed class BeforeStopTests : ClientTest
     public void A_switchover_needs_a_majority_that_stays(
         int members, int othersUp, bool isChanging, string? reason)
     {
-        string? found = BeforeStop.WhyNoSwitchover(new JsonObject
-        {
-            ["members"] = members,
-            ["others_up"] = othersUp,
-            ["is_changing"] = isChanging,
-        });
+        string? found = BeforeStop.WhyNoSwitchover(
+            new("sync", 1, SuccessorId: isChanging ? 2 : null, null), members, othersUp);
 
         Assert.True(reason is null ? found is null : found!.Contains(reason), found);
     }

@@ -26,7 +26,7 @@ internal sealed record Answer(Session? Session, JsonObject? Database, string? Pr
     public GenerationId? Generation { get; init; }
 
     public bool IsInformed =>
-        !IsOfReplica && Database is not null && (string?)Database["state"] != "unknown";
+        !IsOfReplica && Database is not null && SummaryRow.Of(Database).State != "unknown";
 }
 
 internal sealed class ClusterAccess(LocalServer server, Output output)

@@ -16,12 +16,6 @@ internal sealed class NodeIds(string text)
     // Beyond this length the lowest ids are forgotten. They are still not given out again.
     private const int MostLength = 16 * 1024;
 
-    private const string Present = """
-        SELECT node_id, CASE WHEN role = 'witness' THEN n.address || ':' || n.port::text
-            ELSE c.address END AS address
-        FROM pgraft.cluster c LEFT JOIN pgraft.nodes n USING (node_id)
-        """;
-
     private readonly SortedDictionary<int, Endpoint?> _hosts = Parse(text);
 
     /// <summary>Notes the present nodes. This comes before a removal, because release 1.3 and SQL
@@ -91,8 +85,11 @@ internal sealed class NodeIds(string text)
         {
             var before = records.Find(Name);
             var ids = new NodeIds(before?.Value ?? "");
-            var present = member.Rows(Present).ToDictionary(
-                row => (int)row!["node_id"]!, row => Endpoint.OfMember((string?)row!["address"]));
+            var present = member.ReadNodes().ToDictionary(
+                node => node.NodeId,
+                node => node is { Role: "witness", Host: not null }
+                    ? Endpoint.OfMember($"{node.Host}:{node.RaftPort}")
+                    : node.Server);
             foreach (var (id, address) in present)
             {
                 ids._hosts[id] = address ?? ids._hosts.GetValueOrDefault(id);

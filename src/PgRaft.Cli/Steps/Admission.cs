@@ -184,7 +184,7 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
             (database["node_id"], database["members"]) = (nodeId, voters.Length);
             bool isSettled = isReplica || voters.Length < 3
                 ? own.Sync != "async"
-                : (string?)database["state"] is "healthy" or "maintenance"
+                : SummaryRow.Of(database).State is "healthy" or "maintenance"
                     || voters.Any(m => m.Note is not null);
             return isSettled || following.Elapsed > OthersLimit ? null : $"{database["reason"]}";
         });
@@ -193,8 +193,8 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
 
     public static string Outlook(JsonObject database) =>
         (int)database["members"]! == 2 ? "Two members tolerate no failure: add a third."
-        : (string?)database["state"] == "healthy"
-            ? $"The database survives the loss of {database["survives"]}."
+        : SummaryRow.Of(database) is { State: "healthy", Survives: var survives }
+            ? $"The database survives the loss of {survives}."
         : $"State of the database: {database["state"]}: {database["reason"]}.";
 
     /// <summary>A replica that is down is listed without an address, and still matches.</summary>

@@ -42,7 +42,7 @@ internal sealed class Config(ClusterAccess cluster, Output output)
         }
 
         using var session = cluster.OpenForOrder();
-        if (settings.Count > 0 && !session.IsTrue("current_setting('is_superuser')::boolean"))
+        if (settings.Count > 0 && !HostLogin.IsSuperuser(session))
         {
             throw new CommandException(
                 ExitCode.Refused, "only a superuser may change the cluster's settings",
@@ -210,10 +210,10 @@ internal sealed class Config(ClusterAccess cluster, Output output)
             return;
         }
 
-        foreach (var row in session.Rows("SELECT * FROM pgraft.cluster WHERE role = 'witness'"))
+        foreach (var row in session.ReadMembers().Where(member => member.Role == "witness"))
         {
             output.Step(
-                "Warning", $"node {row!["node_id"]} is a witness: restart it yourself for this");
+                "Warning", $"node {row.NodeId} is a witness: restart it yourself for this");
         }
     }
 

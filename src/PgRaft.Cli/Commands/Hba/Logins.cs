@@ -67,16 +67,16 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
         }
     }
 
-    private static string TextOf(IGrouping<string, JsonNode?> file) => string.Join(
+    private static string TextOf(IGrouping<string, RuleRow> file) => string.Join(
         '\n',
-        file.Select(r => $"{(int)r!["number"]!,3}  {r["rule"]}"
-            + (r["comment"] is { } comment ? $"  # {comment}" : "")).Prepend(file.Key));
+        file.Select(r => $"{r.Number,3}  {r.Rule}"
+            + (r.Comment is { } comment ? $"  # {comment}" : "")).Prepend(file.Key));
 
     private ExitCode Change(string call, object?[] arguments, string? added = null)
     {
         using var session = cluster.OpenForOrder();
         RequireFunctions(session);
-        if (!session.IsTrue("current_setting('is_superuser')::boolean"))
+        if (!HostLogin.IsSuperuser(session))
         {
             throw new CommandException(
                 ExitCode.Refused, "only a superuser may change the cluster's login rules",
@@ -90,10 +90,10 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
     }
 
     // Returns the number of the rule that hides the added one.
-    private int? WarnIfHidden(JsonArray rules, string added)
+    private int? WarnIfHidden(RuleRow[] rules, string added)
     {
-        var hba = rules.Where(r => (string?)r!["file"] == LoginRules.HbaName);
-        if (LoginShadow.Find(hba.Select(r => $"{r!["rule"]}"), added) is not var (hidden, by))
+        var hba = rules.Where(r => r.File == LoginRules.HbaName);
+        if (LoginShadow.Find(hba.Select(r => r.Rule), added) is not var (hidden, by))
         {
             return null;
         }
@@ -107,11 +107,12 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
 
     private ExitCode Show(Session session, JsonObject result, string? added = null)
     {
-        var rules = session.Rows("SELECT * FROM pgraft.login_rules ORDER BY file, number");
+        var rows = session.Rows("SELECT * FROM pgraft.login_rules ORDER BY file, number");
+        var rules = rows.As(ViewJson.Default.RuleRowArray);
         var servers = session.Rows("SELECT * FROM pgraft.login_rules_status ORDER BY node_id");
         string?[] states = [.. servers.Select(s => (string?)s!["state"])];
         bool isShared = !states.Contains("own files");
-        (result["shared"], result["rules"], result["servers"]) = (isShared, rules, servers);
+        (result["shared"], result["rules"], result["servers"]) = (isShared, rows, servers);
         if (added is not null)
         {
             result["hidden_by"] = WarnIfHidden(rules, added);
@@ -126,7 +127,7 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
                 + "The first change with \"pgraft hba\" makes them the rules of all servers.";
         output.Result(
             result,
-            string.Join("\n\n", rules.GroupBy(r => $"{r!["file"]}").Select(TextOf).Append(footer)));
+            string.Join("\n\n", rules.GroupBy(r => r.File).Select(TextOf).Append(footer)));
         return states.Any(s => s is "drift" or "unknown") ? ExitCode.Degraded : ExitCode.Done;
     }
 }

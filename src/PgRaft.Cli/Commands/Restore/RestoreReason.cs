@@ -2,6 +2,7 @@
 // or that one is being appointed. The host's journal knows the true reason.
 // Threading: stateless. Failure: none; without a journal the members' reason stays.
 using System.Text.Json.Nodes;
+using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Core.Failover;
@@ -17,7 +18,7 @@ internal static class RestoreReason
         try
         {
             // In its first two stages a restore has not touched the cluster.
-            if ((bool?)database["takes_writes"] != true && Journal.Read(server)?.Progress is
+            if (SummaryRow.Of(database).TakesWrites != true && Journal.Read(server)?.Progress is
                 {
                     Verb: Restore.Verb, IsDone: false,
                     Stage: not (Progress.Preparing or Restore.Replaying),

@@ -75,7 +75,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         var lines = findings
             .GroupBy(f => $"{f["severity"]}: {f["name"]}: {f["finding"]}\n  {f["advice"]}")
             .Select(same => $"node {string.Join(", ", same.Select(f => f["node_id"]))}: {same.Key}")
-            .DefaultIfEmpty((string?)result["state"] == "degraded"
+            .DefaultIfEmpty(SummaryRow.Of(result).State == "degraded"
                 ? "No findings about settings or hosts. The line above has the cause; for a "
                     + "standby that lags, see status.md."
                 : "No findings.");
@@ -95,7 +95,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                 extract(epoch FROM pause)::float8 AS pause_seconds
             FROM pgraft.failover_history ORDER BY number
             """);
-        if (!session.IsTrue("(SELECT quorum FROM pgraft.health)"))
+        if (session.ReadHealth().Quorum != true)
         {
             output.Step("Warning", "this member hears no leader, so recent changes may be missing");
         }
@@ -181,7 +181,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         {
             using var other = open is null ? Open(member) : null;
             var session = (other ?? open)!;
-            string query = session.IsTrue("current_setting('is_superuser')::boolean")
+            string query = HostLogin.IsSuperuser(session)
                 ? $"{Findings} UNION ALL {FileErrors} UNION ALL {IgnoredLibraries}"
                 : Findings;
             logins.Read(id, session);

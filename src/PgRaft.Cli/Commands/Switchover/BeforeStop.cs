@@ -20,15 +20,6 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
         Description = "Only add the unit of systemd that runs this command before each stop.",
     };
 
-    private const string Situation = """
-        SELECT f.primary_id, d.takes_writes, d.reason, f.successor_id IS NOT NULL AS is_changing,
-            f.maintenance_until > now() AS is_paused, m.*
-        FROM pgraft.failover f, pgraft.database d, (
-            SELECT count(*) AS members,
-                count(*) FILTER (WHERE role <> 'unknown' AND node_id <> $1::integer) AS others_up
-            FROM pgraft.cluster JOIN pgraft.nodes USING (node_id)) m
-        """;
-
     // The time for everything except the wait for transactions and poolers.
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(40);
     private static readonly TimeSpan StandbyLimit = TimeSpan.FromSeconds(10);
@@ -56,12 +47,11 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
     }
 
     /// <summary>Returns the reason as a clause, or null if a switchover would help.</summary>
-    /// <param name="situation">The row of <see cref="Situation"/>.</param>
-    public static string? WhyNoSwitchover(JsonNode situation) =>
-        (bool?)situation["is_paused"] == true ? "the cluster is in maintenance"
-        : (bool?)situation["is_changing"] == true ? "a change of the primary is in progress"
-        : (int)situation["members"]! == 1 ? "it is the only member"
-        : (int)situation["others_up"]! <= (int)situation["members"]! / 2
+    public static string? WhyNoSwitchover(FailoverRow failover, int members, int othersUp) =>
+        failover.IsPaused == true ? "the cluster is in maintenance"
+        : failover.SuccessorId is not null ? "a change of the primary is in progress"
+        : members == 1 ? "it is the only member"
+        : othersUp <= members / 2
             ? "the other members that are up are no majority, so writes stop with this server"
         : null;
 
@@ -87,15 +77,17 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
         session.Execute("SET pgraft.request_timeout = '3s'");
         int asked = (int)session.Value("current_setting('pgraft.node_id')::integer")!;
         int id = Journal.Read(cluster.Server)?.Membership.Member.NodeId ?? asked;
-        if (WhyNotPrimary(session.Row(Situation, id), id) is { } before)
+        if (WhyNotPrimary(session, id) is { } before)
         {
             return before;
         }
 
         // Running transactions get time to finish even if no switchover follows.
         using var change = PlannedChange.Begin(cluster, wait, output);
-        var situation = session.Row(Situation, id);
-        if ((WhyNotPrimary(situation, id) ?? WhyNoSwitchover(situation)) is { } obstacle)
+        var members = Array.FindAll(session.ReadNodes(), node => node.Host is not null);
+        int othersUp = members.Count(node => node.Role != "unknown" && node.NodeId != id);
+        if ((WhyNotPrimary(session, id)
+            ?? WhyNoSwitchover(session.ReadFailover(), members.Length, othersUp)) is { } obstacle)
         {
             return obstacle;
         }
@@ -110,10 +102,9 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
         return $"node {primary} is the primary now{AwaitStandby()}";
     }
 
-    private static string? WhyNotPrimary(JsonNode situation, int id) =>
-        (bool?)situation["takes_writes"] != true
-            ? $"the database takes no writes: {situation["reason"]}"
-        : (int?)situation["primary_id"] != id ? "it is not the primary"
+    private static string? WhyNotPrimary(Session session, int id) =>
+        session.ReadDatabase().WhyNoWrites is { } reason ? $"the database takes no writes: {reason}"
+        : session.ReadFailover().PrimaryId != id ? "it is not the primary"
         : null;
 
     // Waits until the former primary runs as a standby. To become one it replaces its postmaster,

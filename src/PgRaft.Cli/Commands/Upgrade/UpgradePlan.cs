@@ -113,30 +113,30 @@ internal sealed class UpgradePlan(
         return (UpgradeOperation.JournalOf(membership, progress), summary);
     }
 
+    private static bool IsStrict(JsonObject situation) =>
+        situation.As(ViewJson.Default.FailoverRow).Mode == "strict";
+
     private static string[] NamesOf(JsonArray slots, Func<JsonNode, bool> fits) =>
         [.. slots.Where(slot => fits(slot!)).Select(slot => (string)slot!["slot_name"]!)];
 
     // A witness has no server, and so the port 0. A server that has just come back gets some time.
     private LocalMember[] ReadOthers(Session local) => Wait.Get(
-        output, TimeSpan.FromSeconds(30), () => local.Rows("""
-            SELECT node_id, role, note, c.address AS server, n.address, n.port
-            FROM pgraft.cluster c LEFT JOIN pgraft.nodes n USING (node_id)
-            WHERE role <> 'primary' ORDER BY node_id
-            """).Select(row =>
+        output, TimeSpan.FromSeconds(30),
+        () => local.ReadNodes().Where(node => node.Role != "primary").Select(node =>
         {
-            var (role, at) = ((string?)row!["role"], Endpoint.OfMember((string?)row["server"]));
+            var (role, at) = (node.Role, node.Server);
             return role == "witness" || (at is not null && role is "standby" or "replica")
                 ? new LocalMember(
-                    (int)row["node_id"]!, (string?)row["address"] ?? at!.Host,
-                    role == "witness" ? 0 : at!.Port, (int?)row["port"] ?? 0,
+                    node.NodeId, node.Host ?? at!.Host,
+                    role == "witness" ? 0 : at!.Port, node.RaftPort ?? 0,
                     null, null, null, null)
                 {
                     ReplicaOf = role == "replica" ? "" : null,
                 }
                 : throw new CommandException(
                     ExitCode.Unavailable,
-                    $"node {row["node_id"]} cannot be checked ({row["note"] ?? role}); start it, "
-                        + $"or run \"pgraft remove {row["node_id"]}\"");
+                    $"node {node.NodeId} cannot be checked ({node.Note ?? role}); start it, "
+                        + $"or run \"pgraft remove {node.NodeId}\"");
         }).ToArray());
 
     private void RequireFit(
@@ -153,7 +153,7 @@ internal sealed class UpgradePlan(
             : local.Setting("pgraft.data_dir") != server.RaftDirectory
                 ? ($"pgraft.data_dir is not \"{server.RaftDirectory}\"",
                     "Upgrade by hand, as by-hand.md says.")
-            : (string?)situation["mode"] == "strict" && !wish.StaysStrict
+            : IsStrict(situation) && !wish.StaysStrict
                 ? ("in \"strict\" no commit would be acknowledged until a standby has copied "
                         + $"{TextTable.Size((long)situation["bytes"]!)}",
                     "Run \"pgraft config set mode=sync\" for the time of the upgrade, or give "
@@ -192,7 +192,7 @@ internal sealed class UpgradePlan(
                 "the cluster has no standby until another host has copied "
                     + $"{TextTable.Size(bytes)}: about "
                     + (seconds < 120 ? $"{seconds} s" : $"{seconds / 60} min") + " at 1 Gbit/s"
-                    + ((string?)situation["mode"] == "strict" ? ". Commits wait that long" : ""));
+                    + (IsStrict(situation) ? ". Commits wait that long" : ""));
         }
 
         output.Step(

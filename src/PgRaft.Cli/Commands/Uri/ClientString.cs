@@ -69,20 +69,17 @@ internal sealed class ClientString(ClusterAccess cluster, Output output)
     private static Destination? ThroughPoolers(
         Session session, string database, bool prefersStandby)
     {
-        var poolers = !session.HasPoolers ? [] : session.Rows("""
-            SELECT * FROM pgraft.poolers
-            ORDER BY state IN ('silent', 'not connected'), address
-            """);
+        PoolerRow[] poolers =
+            [.. session.ReadPoolers().OrderBy(p => p.State is "silent" or "not connected")];
         return poolers is [] ? null : new(
-            [.. poolers.Select(pooler => Endpoint.Parse((string)pooler!["address"]!))],
+            [.. poolers.Select(pooler => Endpoint.Parse(pooler.Address))],
             prefersStandby ? database + StandbySuffix : database, prefersStandby)
         {
             IsPooled = true,
-            PoolsTransactions = poolers.All(p => (string?)p!["pool_mode"] == "transaction"),
+            PoolsTransactions = poolers.All(p => p.PoolMode == "transaction"),
 
             // A pooler of release 1.3 does not tell, so the string is the one that is always safe.
-            MixesPrepared = !poolers.All(
-                p => (bool?)p!["keeps_prepared"] ?? (string?)p["pool_mode"] == "session"),
+            MixesPrepared = !poolers.All(p => p.KeepsPrepared ?? p.PoolMode == "session"),
         };
     }
 

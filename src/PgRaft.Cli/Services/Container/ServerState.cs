@@ -71,7 +71,8 @@ internal sealed class ServerState(LocalServer server, Service service, Probes pr
 
         _session ??= Session.OpenLocal(server, Session.Brief);
         var state = _session.Row(State);
-        bool hasMajority = (bool?)state["quorum"] == true && (string?)state["worker"] == "RUNNING";
+        bool hasMajority =
+            state.As(ViewJson.Default.HealthRow) is { Quorum: true, Worker: "RUNNING" };
         bool isPrimary = (bool)state["is_primary"]!;
         _seats = isPrimary && hasMajority ? ReadSeats(_session) : null;
         return !hasMajority && !journal.Membership.Member.IsReplica ? "it hears no majority"

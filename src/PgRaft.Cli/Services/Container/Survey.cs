@@ -14,12 +14,6 @@ namespace PgRaft.Cli.Services;
 /// <param name="Login">The members' replication login, or null if there is no primary.</param>
 internal sealed record Survey(Sight Sight, Endpoint Contact, ReplicationLogin? Login)
 {
-    private const string Seats = """
-        SELECT node_id, c.address AS server, n.address AS host,
-            c.role = 'unknown' OR c.role = 'witness' AND c.note IS NOT NULL AS is_silent
-        FROM pgraft.cluster c LEFT JOIN pgraft.nodes n USING (node_id) ORDER BY node_id
-        """;
-
     /// <summary>Returns the first answer that leads to a primary, or else any answer, or null if no
     /// server answers in time.</summary>
     public static Survey? Take(
@@ -42,13 +36,12 @@ internal sealed record Survey(Sight Sight, Endpoint Contact, ReplicationLogin? L
     /// <summary>Lists the cluster's nodes. The host of a silent read replica is null.</summary>
     public static Seat[] ReadSeats(Session session) =>
     [
-        .. from row in session.Rows(Seats)
-           let id = (int)row!["node_id"]!
-           let server = Endpoint.OfMember((string?)row["server"])
-           let isReplica = row["host"] is null
-           select new Seat(
-               id, (string?)row["host"] ?? server?.Host,
-               isReplica ? server is null : (bool?)row["is_silent"] == true, isReplica),
+        .. from node in session.ReadNodes()
+           let isReplica = node.Host is null
+           let isSilent = isReplica
+               ? node.Server is null
+               : node is { Role: "unknown" } or { Role: "witness", Note: not null }
+           select new Seat(node.NodeId, node.Host ?? node.Server?.Host, isSilent, isReplica),
     ];
 
     private static Survey? Ask(LocalServer own, Endpoint server, JoinToken token)

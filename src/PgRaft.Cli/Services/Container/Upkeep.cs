@@ -203,13 +203,12 @@ internal sealed class Upkeep(
 
     private void RemovePoolers(Session local, Roster roster)
     {
-        foreach (var row in _asPrimary.Elapsed > Settling && local.HasPoolers
-            ? local.Rows("SELECT name, address FROM pgraft.poolers WHERE state = 'not connected'")
-            : [])
+        foreach (var pooler in _asPrimary.Elapsed > Settling ? local.ReadPoolers() : [])
         {
-            if (Endpoint.OfMember((string?)row!["address"]) is { } at && roster.IsRetired(at.Host))
+            if (pooler.State == "not connected"
+                && Endpoint.OfMember(pooler.Address) is { } at && roster.IsRetired(at.Host))
             {
-                local.Value("pgraft.remove_pooler($1)", row["name"]);
+                local.Value("pgraft.remove_pooler($1)", pooler.Name);
                 _output.Step("Removed", $"the pooler at {at.Host}");
             }
         }
