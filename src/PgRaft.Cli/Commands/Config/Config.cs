@@ -220,9 +220,9 @@ internal sealed class Config(ClusterAccess cluster, Output output)
     private ExitCode Show(Session session)
     {
         var settings = session.Rows("SELECT * FROM pgraft.config");
-        var servers = session.Rows("SELECT * FROM pgraft.config_status ORDER BY node_id");
+        var states = ServerStates.Read(session, "pgraft.config_status");
+        var servers = states.Rows;
         var rules = Rules.Read(session);
-        string?[] states = [.. servers.Select(s => (string?)s!["state"])];
         output.Result(
             new JsonObject { ["settings"] = settings, ["servers"] = servers, ["rules"] = rules },
             $"{Rules.TextOf(rules)}\n\n"
@@ -231,7 +231,7 @@ internal sealed class Config(ClusterAccess cluster, Output output)
             + "\n\n" + TextTable.Of(
                 servers, ("NODE", s => s["node_id"]), ("STATE", s => s["state"]),
                 ("NOTE", s => s["problem"] ?? s["pending_restart"]))
-            + (states.Contains("restart pending") ? "\n\nNext: pgraft restart --pending" : ""));
-        return states.Any(s => s is "drift" or "unknown") ? ExitCode.Degraded : ExitCode.Done;
+            + (states.Has("restart pending") ? "\n\nNext: pgraft restart --pending" : ""));
+        return states.Code;
     }
 }

@@ -109,9 +109,9 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
     {
         var rows = session.Rows("SELECT * FROM pgraft.login_rules ORDER BY file, number");
         var rules = rows.As(ViewJson.Default.RuleRowArray);
-        var servers = session.Rows("SELECT * FROM pgraft.login_rules_status ORDER BY node_id");
-        string?[] states = [.. servers.Select(s => (string?)s!["state"])];
-        bool isShared = !states.Contains("own files");
+        var states = ServerStates.Read(session, "pgraft.login_rules_status");
+        var servers = states.Rows;
+        bool isShared = !states.Has("own files");
         (result["shared"], result["rules"], result["servers"]) = (isShared, rows, servers);
         if (added is not null)
         {
@@ -128,6 +128,6 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
         output.Result(
             result,
             string.Join("\n\n", rules.GroupBy(r => r.File).Select(TextOf).Append(footer)));
-        return states.Any(s => s is "drift" or "unknown") ? ExitCode.Degraded : ExitCode.Done;
+        return states.Code;
     }
 }
