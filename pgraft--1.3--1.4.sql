@@ -221,8 +221,19 @@ CREATE FUNCTION pgraft.read_state() RETURNS bytea
 COMMENT ON FUNCTION pgraft.read_state() IS 'what pgraft_backup() writes';
 
 CREATE OR REPLACE FUNCTION pgraft.get_state(known_index bigint) RETURNS bytea
-	LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-	SELECT pgraft.read_state() WHERE known_index IS DISTINCT FROM @extschema@.pgraft_get_applied_index();
+	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	state bytea;
+BEGIN
+	IF known_index IS DISTINCT FROM @extschema@.pgraft_get_applied_index() THEN
+		state := pgraft.read_state();
+	END IF;
+	-- The state has the login rules as they were written, and pgraft_admin may not see their passwords.
+	IF position('ldapbindpasswd'::bytea IN state) > 0 OR position('radiussecrets'::bytea IN state) > 0 THEN
+		PERFORM pgraft.require_member();
+	END IF;
+	RETURN state;
+END
 $$;
 
 -- Where the local superuser needs a password, backups are made as pgraft_replicator, which can copy the

@@ -6,6 +6,7 @@ namespace PgRaft.Cli.Tests;
 public sealed class RemoteBackupTests : BackupTest
 {
     private const string Passphrase = "made-up-passphrase";
+    private const string HasState = "SELECT pgraft.get_state(NULL) IS NOT NULL";
 
     [Fact]
     public async Task The_primary_needs_no_password_and_no_role_or_log_gets_the_keys()
@@ -23,6 +24,16 @@ public sealed class RemoteBackupTests : BackupTest
         await standby.AwaitAsync(
             0, "in force", "hba", "add", "--before", "1",
             $"local all {TestRun.SuperUser} scram-sha-256");
+        Assert.Equal("t", await AskAsync(primary, "keeper", HasState));
+        await standby.AwaitAsync(
+            0, "in force", "hba", "add",
+            $"host a zoë 127.0.0.9/32 radius radiusservers=127.0.0.1 radiussecrets={Passphrase}");
+        Assert.Contains("zoë", File.ReadAllText($"{primary.Config}/pg_hba.conf"));
+        Assert.Empty(Directory.GetFiles($"{standby.Data}/base/pgsql_tmp"));
+        string log = File.ReadAllText($"{standby.Home}/server.log");
+        Assert.Contains("change_login_rules", log);
+        Assert.DoesNotContain(Passphrase, log);
+        Assert.Contains("only a member may", await AskAsync(primary, "keeper", HasState));
         string options = $"{standby.Root}/options";
         File.WriteAllText(
             options,

@@ -3,6 +3,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
+using PgRaft.Cli.Host;
 using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
@@ -44,17 +45,20 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
         return Show(session, []);
     }
 
-    public ExitCode Add(string rule, int? before, bool isIdent) => Change(
-        "pgraft_add_login_rule($1, $2::integer, $3::boolean)", [rule, before, isIdent],
-        added: isIdent ? null : rule);
+    public ExitCode Add(string rule, int? before, bool isIdent) =>
+        Change("add", rule, isIdent ? rule : null, before);
 
     public ExitCode Remove(string rule, bool isIdent) =>
-        Change("pgraft_remove_login_rule($1, $2::boolean)", [rule, isIdent]);
+        Change("remove", rule, isIdent ? rule : null);
 
-    public ExitCode Load(string? hba, string? ident) =>
-        Change("pgraft_load_login_rules($1, $2)", [hba, ident]);
+    public ExitCode Load(string? hba, string? ident) => Change("load", hba, ident);
 
-    public ExitCode Unset() => Change("pgraft_unset_login_rules()", []);
+    public ExitCode Unset() => Change("unset", null, null);
+
+    // The methods are looked for, because a mistyped option has the real password too.
+    private static bool MayHavePassword(string rules) =>
+        rules.Contains("ldap", StringComparison.OrdinalIgnoreCase)
+        || rules.Contains("radius", StringComparison.OrdinalIgnoreCase);
 
     private static void RequireFunctions(Session session)
     {
@@ -72,7 +76,7 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
         file.Select(r => $"{r.Number,3}  {r.Rule}"
             + (r.Comment is { } comment ? $"  # {comment}" : "")).Prepend(file.Key));
 
-    private ExitCode Change(string call, object?[] arguments, string? added = null)
+    private ExitCode Change(string action, string? hba, string? ident, int? before = null)
     {
         using var session = cluster.OpenForOrder();
         RequireFunctions(session);
@@ -84,9 +88,38 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
                     + "PGUSER.");
         }
 
-        bool hasChanged = session.IsTrue($"{session.Schema}.{call}", arguments);
+        bool hasChanged = Send(session, action, hba, ident, before);
         output.Step(hasChanged ? "Changed" : "Unchanged", "the cluster's login rules");
+        string? added = action == "add" && ident is null ? hba : null;
         return Show(session, new() { ["changed"] = hasChanged }, added);
+    }
+
+    // Logs can show the arguments of a statement, and of a function that is written in SQL. So a
+    // password goes from a file straight into the function in C. A superuser's session is always on
+    // this host. No backup has the server's temporary files, and a start removes those left over.
+    private bool Send(Session session, string action, string? hba, string? ident, int? before)
+    {
+        bool Call(string expression, string? argument) => session.IsTrue(
+            $"pgraft.change_login_rules($1::text, {expression}, $3::text, $4::integer)",
+            action, argument, ident, before);
+
+        if (hba is null || !MayHavePassword(hba))
+        {
+            return Call("$2::text", hba);
+        }
+
+        string name = $"base/pgsql_tmp/pgsql_tmp_rules{session.Value("pg_backend_pid()")}";
+        string path = $"{cluster.Server.Data}/{name}";
+        Disk.MakeDirectory(Libc.ParentOf(path));
+        Files.WritePrivate(path, hba);
+        try
+        {
+            return Call("convert_from(pg_read_binary_file($2::text), 'UTF8'::name)", name);
+        }
+        finally
+        {
+            Files.Delete(path);
+        }
     }
 
     // Returns the number of the rule that hides the added one.
