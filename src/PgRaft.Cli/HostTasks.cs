@@ -81,7 +81,8 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
         "seal-plan" => new(Minute, row => PlanRecord.TextOfRow(row, PlanKeys.In(server.Home))),
         RotatingHost.Task => new(5 * Minute, AdvanceRotation),
         HostTrial.TryTask or HostTrial.SaveTask =>
-            new(TimeSpan.FromDays(1), major => HostTrial.Run(name, server.Data, NumberOf(major))),
+            new(TimeSpan.FromDays(1), request => PrepareUpgrade(name, request.Split(' ', 2))),
+        LentPassword.KeyTask => new(5 * Minute, _ => LentPassword.OfferKey(server)),
         _ => throw new CommandException(
             ExitCode.Usage, $"the program on this host has no task \"{name}\"",
             "Install the same release of pgraft on all hosts."),
@@ -137,6 +138,17 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
         }
 
         return "";
+    }
+
+    // The request is the new major version, and perhaps a password for this task.
+    private string PrepareUpgrade(string task, string[] request)
+    {
+        if (request is [_, var envelope])
+        {
+            LentPassword.Take(server, envelope);
+        }
+
+        return HostTrial.Run(task, server.Data, NumberOf(request[0]));
     }
 
     // From the first stage on, this host must notice the new password by itself.

@@ -18,12 +18,14 @@ public sealed class RemoteBackupTests : BackupTest
             CREATE PUBLICATION everything FOR ALL TABLES;
             CREATE ROLE analyst LOGIN IN ROLE pg_read_all_data, pg_write_all_data;
             CREATE ROLE keeper LOGIN IN ROLE pgraft_admin;
+            CREATE FUNCTION lost() RETURNS integer LANGUAGE sql AS 'SELECT 1';
+            UPDATE pg_proc SET probin = '$libdir/lost' WHERE proname = 'lost';
             ALTER ROLE {TestRun.SuperUser} PASSWORD 'local'
             """);
         standby.Variables = [.. standby.Variables, "PGPASSWORD=local"];
         await standby.AwaitAsync(
             0, "in force", "hba", "add", "--before", "1",
-            $"local all {TestRun.SuperUser} scram-sha-256");
+            $"local all {TestRun.SuperUser},pgraft_replicator scram-sha-256");
         Assert.Equal("t", await AskAsync(primary, "keeper", HasState));
         await standby.AwaitAsync(
             0, "in force", "hba", "add",
@@ -50,6 +52,7 @@ public sealed class RemoteBackupTests : BackupTest
         }
 
         await AssertKeysAreHiddenAsync(primary);
+        await AssertHostIsInspectedAsync(primary);
         await standby.ExpectAsync(0, "Restorable from", "backup", "setup", "--every", "1s");
         const string Last = "SELECT last_backup_at FROM pgraft.backup_plan";
         string before = await AskAsync(primary, "keeper", Last);
@@ -63,6 +66,14 @@ public sealed class RemoteBackupTests : BackupTest
         await standby.ExpectAsync(0, "The backups restore", "backup", "verify");
         await standby.AwaitAsync(0, "Backups have ended", "backup", "end");
         Assert.Equal("", await AskAsync(standby, "analyst", Last));
+    }
+
+    private static async Task AssertHostIsInspectedAsync(Site primary)
+    {
+        Assert.Equal("t", await AskAsync(primary, "keeper", "SELECT pgraft.inspect_host()"));
+        string finding = Assert.Single(
+            File.ReadAllLines($"{primary.Home}/raft/inspection"), line => line.Contains("librar"));
+        Assert.Contains("lacks the library $libdir/lost", finding);
     }
 
     private static async Task AssertKeysAreHiddenAsync(Site primary)

@@ -33,6 +33,17 @@ internal static class HostLogin
                 : throw Journal.NotSetUp();
     }
 
+    public static bool HasFallback(LocalServer server) =>
+        Files.Exists(server.PasswordFile) && Journal.Read(server) is not null;
+
+    /// <summary>Opens any database as the members' role. Over the network that role reaches only
+    /// the database postgres, so the user's local rules decide.</summary>
+    public static Session OpenAsMember(LocalServer server, string database) =>
+        ReplicationLogin.Parse(Files.Read(server.PasswordFile)) is { } login
+            && server.Socket is { } socket
+                ? Session.OpenOnSocket(socket, ReplicationLogin.Role, login.Password, database)
+                : throw Journal.NotSetUp();
+
     public static bool IsSuperuser(Session session) =>
         session.IsTrue("current_setting('is_superuser')::boolean");
 

@@ -117,6 +117,19 @@ internal sealed class Session : IDisposable
     public static Session Open(Endpoint server, string user, string password, int seconds) =>
         new(server, seconds, LoginOf(user, password, options: null));
 
+    /// <summary>Logs in over a local socket, which has no TLS. A rule that would make the server
+    /// ask for the password itself is refused.</summary>
+    public static Session OpenOnSocket(
+        Endpoint socket, string user, string password, string database) => new(
+        socket, Patient,
+        new()
+        {
+            Username = user,
+            Password = password,
+            Database = database,
+            RequireAuth = "ScramSHA256,None",
+        });
+
     /// <summary>Opens a session that is not read-only. Like an application's, it is admitted only
     /// while the primary may commit.</summary>
     public static Session OpenAsClient(

@@ -9,6 +9,7 @@ using System.Text.Json.Nodes;
 using Npgsql;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
 using HostFinding = PgRaft.Server.Database.HostFinding;
 using InspectionFile = PgRaft.Server.Database.InspectionFile;
 
@@ -58,26 +59,11 @@ internal sealed class HostNeeds(LocalServer server)
                     AND deptype <> 'p')) AS collations
         """;
 
-    // Searches for a library as PostgreSQL does. From release 18 on, PostgreSQL also looks for
-    // "$libdir/name" along the path.
-    private const string HasLibrary = """
-        EXISTS (SELECT
-            FROM regexp_replace($1, '^\$libdir/', '') name,
-                unnest(ARRAY[$1] || ARRAY(
-                    SELECT directory || '/' || name
-                    FROM string_to_table(current_setting('dynamic_library_path'), ':') directory
-                    WHERE strpos(name, '/') = 0 AND (name = $1
-                        OR current_setting('server_version_num')::integer >= 180000))) path,
-                unnest(ARRAY['', '.so']) suffix,
-                pg_stat_file(replace(
-                    path, '$libdir', (SELECT c.setting FROM pg_config c WHERE c.name = 'PKGLIBDIR'))
-                    || suffix, true) file
-            WHERE NOT file.isdir)
-        """;
-
     // Maps each problem to the databases or slots that have it, so that a thousand of them make one
     // finding.
     private readonly Dictionary<Problem, List<string>> _problems = [];
+
+    private bool _isSuperuser;
 
     private readonly record struct Problem(
         string Severity, string Name, string Finding, string Advice);
@@ -119,8 +105,9 @@ internal sealed class HostNeeds(LocalServer server)
 
     private static Problem NotChecked(string cause) => new(
         HostFinding.Notice, "databases", $"locales and libraries were not checked: {cause}",
-        "Let the server's system user log in to every database as a superuser: by a local rule "
-            + "with the method peer, or with a password in its ~/.pgpass.");
+        $"Run: pgraft hba add --before 1 'local all {ReplicationLogin.Role} scram-sha-256'. That "
+            + "role needs CONNECT on each database, and USAGE on the schemas of its collations. Or "
+            + "let the server's system user log in as a superuser, by peer or with ~/.pgpass.");
 
     private static Problem RefusesPlugin(string plugin) => new(
         "critical", "output_plugin_libraries", $"this server does not allow the plugin {plugin}",
@@ -148,8 +135,11 @@ internal sealed class HostNeeds(LocalServer server)
     {
         try
         {
-            using var session = Session.OpenLocal(server, Session.Patient);
-            if (session.IsTrue("current_setting('is_superuser')::boolean"))
+            bool hasFallback = HostLogin.HasFallback(server);
+            using var session =
+                hasFallback ? HostLogin.Open(server) : Session.OpenLocal(server, Session.Patient);
+            _isSuperuser = HostLogin.IsSuperuser(session);
+            if (_isSuperuser || hasFallback)
             {
                 Inspect(session);
                 return true;
@@ -194,13 +184,31 @@ internal sealed class HostNeeds(LocalServer server)
                 InspectDatabase(database, user, hasVersions).Select(library => (library, user)));
         }
 
+        string directory = _isSuperuser
+            ? RawText.Decode(
+                session.Bytes("(SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR')"))
+            : Installation.Find(server, server.Major ?? 0).Run(new("pg_config", "--pkglibdir"));
+        string[] path = session.Setting("dynamic_library_path").Split(':');
         foreach (var users in libraries.GroupBy(each => each.Library, each => each.User))
         {
-            if (!session.IsTrue(HasLibrary, users.Key))
+            if (!HasLibrary(users.Key, directory, path))
             {
                 _problems[LacksLibrary(users.Key)] = [.. users];
             }
         }
+    }
+
+    // Searches for a library as PostgreSQL does. From release 18 on, PostgreSQL also looks for
+    // "$libdir/name" along the path.
+    private bool HasLibrary(string library, string directory, string[] path)
+    {
+        string name = server.Major >= 18 && library.Split('/') is ["$libdir", var last]
+            ? last
+            : library;
+        return (name.Contains('/') ? [] : path).Select(place => $"{place}/{name}").Append(library)
+            .Select(file => Path.Combine(server.Data, file.Replace("$libdir", directory)))
+            .SelectMany(file => (string[])[file, $"{file}.so"])
+            .Any(file => Libc.TryStat(file, followsLink: true) is { IsDirectory: false });
     }
 
     // Returns the libraries that the database's functions need.
@@ -208,7 +216,9 @@ internal sealed class HostNeeds(LocalServer server)
     {
         try
         {
-            using var session = Session.OpenLocal(server, Session.Patient, database);
+            using var session = _isSuperuser
+                ? Session.OpenLocal(server, Session.Patient, database)
+                : HostLogin.OpenAsMember(server, database);
             var needs = session.Row(Needs);
             if (hasVersions)
             {

@@ -69,8 +69,12 @@ internal sealed class UpgradePlan(
         foreach (var other in servers)
         {
             using var session = cluster.Login!.Open(other.Server, TrialSeconds);
-            if ((string?)session.Value("pgraft.try_upgrade($1::integer, $2::boolean)", major, saves)
-                is { } problem && problem.Split('\n', 3) is [var message, var hint, var detail])
+            string? problem = LentPassword.SealFor(session) is { } envelope
+                ? HostTask.Run(
+                    session, saves ? HostTrial.SaveTask : HostTrial.TryTask, $"{major} {envelope}")
+                : session.Execute(
+                    "SELECT pgraft.try_upgrade($1::integer, $2::boolean)", major, saves);
+            if (problem?.Split('\n', 3) is [var message, var hint, var detail])
             {
                 throw new CommandException(
                     ExitCode.Refused, $"node {other.NodeId} at {other.Server}: {message}",
