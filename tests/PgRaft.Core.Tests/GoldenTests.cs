@@ -217,6 +217,30 @@ public class GoldenTests
     }
 
     [Fact]
+    public void Marks_of_events_are_stored_from_version_6_on_and_derived_before()
+    {
+        const string Accepted = "an operator has accepted the loss of commits";
+        const EventMarks Both = EventMarks.LossAccepted | EventMarks.Replayed;
+        Command.TryDecode(Golden("failover_logins_v5"), out var command);
+        Assert.True(FailoverStateFormat.TryDecode([.. command.Value], out var state));
+        FailoverEvent quoting =
+            new() { Number = 2, Epoch = 1, From = 1, Kind = EventKind.Failover, Cause = Accepted };
+        var cut = quoting with { Number = 1, Cause = "then an oper...", Marks = Both };
+        var rule = quoting with { Number = 3, From = 0, Kind = EventKind.Rules };
+        state = state with { Events = [cut, quoting, rule] };
+
+        byte[] old = FailoverStateFormat.Encode(state, 5);
+        byte[] whole = [.. old, .. Golden("marks_section_v6")];
+
+        Assert.Equal(whole, FailoverStateFormat.Encode(state));
+        Assert.True(FailoverStateFormat.TryDecode(whole, out var stored));
+        Assert.Equal(state.Events, stored.Events);
+        Assert.True(FailoverStateFormat.TryDecode(old, out var derived));
+        Assert.Equal([0, EventMarks.LossAccepted, 0], derived.Events.Select(e => e.Marks));
+        Assert.Equal(old, FailoverStateFormat.Encode(derived));
+    }
+
+    [Fact]
     public void Snapshot_with_failover_state()
     {
         var restored = Machines.Restored(Golden("snapshot_v3"));

@@ -32,6 +32,30 @@ public enum EventKind
     Operation = 7,
 }
 
+/// <summary>What later decisions need to know of a change of the primary; the numbers are stored.
+/// </summary>
+[Flags]
+public enum EventMarks
+{
+    /// <summary>Nothing was special.</summary>
+    None = 0,
+
+    /// <summary>No member knows when writes stopped, so no pause is recorded.</summary>
+    UnknownStart = 1,
+
+    /// <summary>An operator has accepted the loss of commits.</summary>
+    LossAccepted = 2,
+
+    /// <summary>The old primary has reported commits that the cluster lacks.</summary>
+    CommitsLost = 4,
+
+    /// <summary>All servers have replayed later WAL than their data had.</summary>
+    Replayed = 8,
+
+    /// <summary>All marks together.</summary>
+    All = UnknownStart | LossAccepted | CommitsLost | Replayed,
+}
+
 /// <summary>A change of the primary, of the rules or of maintenance.</summary>
 public sealed record FailoverEvent
 {
@@ -69,6 +93,9 @@ public sealed record FailoverEvent
 
     /// <summary>The reason, in words.</summary>
     public required string Cause { get; init; }
+
+    /// <summary>Decisions read these, because the cause may be cut or quote a user.</summary>
+    public EventMarks Marks { get; init; }
 
     /// <summary>The role that has ordered the change, and its server; empty = pgraft
     /// itself.</summary>

@@ -10,6 +10,7 @@
 //   u8 9 | i64 revision | 2 × (u16 bytes | UTF-8)                          login rules, since 5
 //   u8 10 | i64 revision | u16 count | record… | u8 count | event…         records, since 6
 //   u8 11 | i32 number                                                     abandoned, since 6
+//   u8 12 | u8 marks of each event of section 4                            marks, since 6
 //   record text name | u16 bytes | UTF-8 value | i64 revision | i64 changed_ms
 //   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
 //          | u64 to_lsn | i64 pause_ms (-1 = not known) | text cause | text ordered_by
@@ -31,6 +32,7 @@ internal static class FailoverSections
     private const byte Logins = 9;
     private const byte Records = 10;
     private const byte Abandoned = 11;
+    private const byte Marks = 12;
     private const byte AutomaticStandbys = 1;
     private const byte ChosenFailoverAfter = 2;
 
@@ -97,6 +99,8 @@ internal static class FailoverSections
             bytes.Byte(Abandoned);
             bytes.Int32(state.AbandonedTimeline);
         }
+
+        WriteMarks(bytes, version >= DataVersions.WithRecords ? state.Events : []);
     }
 
     public static FailoverState Read(ref ByteReader reader, FailoverState state)
@@ -107,7 +111,7 @@ internal static class FailoverSections
         int flags = reader.Skips(Rules) ? reader.Byte(AutomaticStandbys | ChosenFailoverAfter) : 0;
         var zones = reader.Skips(Zones) ? ReadAll(ref reader, byte.MaxValue, ReadZone) : [];
         bool hasEvents = reader.Skips(Events);
-        return state with
+        state = state with
         {
             Resumptions = resumptions,
             AreStandbysAutomatic = (flags & AutomaticStandbys) != 0,
@@ -127,6 +131,7 @@ internal static class FailoverSections
             Records = reader.Skips(Records) ? ReadRecords(ref reader) : ClusterRecords.None,
             AbandonedTimeline = reader.Skips(Abandoned) ? reader.Int32(1) : 0,
         };
+        return hasEvents ? state with { Events = ReadMarks(ref reader, [.. state.Events]) } : state;
     }
 
     public static void WriteAll<T>(
@@ -153,6 +158,34 @@ internal static class FailoverSections
     }
 
     public static int ReadId(ref ByteReader reader) => reader.UInt16(Limits.MinNodeId);
+
+    // A history that release 1.3 has written must keep its bytes, so marks that follow from the
+    // causes are left out.
+    private static void WriteMarks(ByteWriter bytes, IReadOnlyList<FailoverEvent> events)
+    {
+        if (events.Any(e => e.Marks != OldSentences.MarksOf(e)))
+        {
+            bytes.Byte(Marks);
+            foreach (var change in events)
+            {
+                bytes.Byte((byte)change.Marks);
+            }
+        }
+    }
+
+    private static FailoverEvent[] ReadMarks(ref ByteReader reader, FailoverEvent[] events)
+    {
+        bool areStored = reader.Skips(Marks);
+        foreach (ref var change in events.AsSpan())
+        {
+            var marks = areStored
+                ? (EventMarks)reader.Byte((byte)EventMarks.All)
+                : OldSentences.MarksOf(change);
+            change = marks == EventMarks.None ? change : change with { Marks = marks };
+        }
+
+        return events;
+    }
 
     private static void Write(ByteWriter bytes, ClusterRecords records)
     {

@@ -37,8 +37,7 @@ public static class LostCommits
         long since = turn.History.Newest.Origin;
         return lsn != 0 && lsn <= turn.Server.EndLsn && !state.History.Has(turn.History, lsn)
             && state.Mode != SyncMode.Async
-            && !state.Events.Any(e => e.Epoch > since
-                && e.Cause.Contains(AcceptedLoss.Reason, StringComparison.Ordinal));
+            && !state.Events.Any(e => e.Epoch > since && e.Marks.HasFlag(EventMarks.LossAccepted));
     }
 
     /// <summary>Returns the state with a newly reported loss added to its history, or null if no
@@ -49,11 +48,12 @@ public static class LostCommits
         {
             if (heard.Report is { HasLostCommits: true, NodeId: var id }
                 && state.Events.LastOrDefault(e => e.From == id) is { } failover
-                && !failover.Cause.StartsWith(Lost, StringComparison.Ordinal))
+                && !failover.Marks.HasFlag(EventMarks.CommitsLost))
             {
                 var amended = failover with
                 {
                     Cause = Words.OneLine(Lost + failover.Cause, FailoverEvent.MostTextBytes),
+                    Marks = failover.Marks | EventMarks.CommitsLost,
                 };
                 return state with
                 {

@@ -16,6 +16,19 @@ public static class OldSentences
         ("the switchover waits until \"pgraft restart\" has prepared it", RestartCodes.Held),
     ];
 
+    private static readonly (string Part, EventMarks Mark)[] Causes =
+    [
+        ("; it is not known when writes stopped", EventMarks.UnknownStart),
+        ("an operator has accepted the loss of commits", EventMarks.LossAccepted),
+        ("acknowledged commits were lost, which the old primary", EventMarks.CommitsLost),
+        ("its data was older, as from a snapshot, so the servers", EventMarks.Replayed),
+    ];
+
+    /// <summary>The marks of an event that is stored without any.</summary>
+    public static EventMarks MarksOf(FailoverEvent change) => Causes
+        .Where(c => change.From != 0 && change.Cause.Contains(c.Part, StringComparison.Ordinal))
+        .Aggregate(EventMarks.None, (marks, c) => marks | c.Mark);
+
     /// <summary>Returns null if no decision depends on the sentence.</summary>
     public static string? CodeOf(string? sentence)
     {

@@ -52,7 +52,7 @@ internal static class DatabaseFindings
 
     private static Finding? Replayed(FailoverState state) =>
         state.Events.LastOrDefault(e => e.From != 0) is { } last
-        && last.Cause.Contains(LostCommits.Replayed, StringComparison.Ordinal)
+        && last.Marks.HasFlag(EventMarks.Replayed)
         && TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds() - last.AtMs < ReplayedForMs
             ? new(
                 "snapshot", Words.Time(last.AtMs), "warning",

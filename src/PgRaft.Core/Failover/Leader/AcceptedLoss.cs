@@ -57,6 +57,7 @@ internal sealed record AcceptedLoss(long OrderedMs, string OrderedBy)
             Reason) with
         {
             OrderedBy = OrderedBy,
+            Marks = EventMarks.LossAccepted,
         };
     }
 

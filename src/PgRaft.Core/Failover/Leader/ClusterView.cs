@@ -26,6 +26,9 @@ public readonly record struct LeaderOrder(
     /// it.</summary>
     public string? OrderedBy { get; init; }
 
+    /// <summary>What the open event of the history is marked with.</summary>
+    public EventMarks Marks { get; init; }
+
     /// <summary>Proposes the next state. It takes effect only if "before" is still the present
     /// one.</summary>
     public static LeaderOrder Propose(FailoverState? before, FailoverState next, string? reason) =>

@@ -15,8 +15,6 @@ internal readonly record struct EventLog(
     long UnixMs, long? SilentMs, ulong PrimaryLsn, MemberReports Reports)
 {
     private const string Protected = "commits have all the protection of the rules again";
-
-    // This text in an event's cause also tells the leader that closes the event to record no pause.
     private const string UnknownStart = "; it is not known when writes stopped";
 
     /// <summary>The rules in one line.</summary>
@@ -70,7 +68,7 @@ internal readonly record struct EventLog(
     {
         long unixMs = UnixMs;
         var closed = Amend(
-            state, e => e.Cause.Contains(UnknownStart, StringComparison.Ordinal)
+            state, e => e.Marks.HasFlag(EventMarks.UnknownStart)
                 ? e
                 : e with { PauseMs = Math.Max(0, unixMs - e.AtMs) });
         return closed with { OpenEvent = 0 };
@@ -94,6 +92,7 @@ internal readonly record struct EventLog(
             ? change.Cause
             : Cut($"{change.Cause}; then {order.Reason}"),
         OrderedBy = order.OrderedBy is { } by ? Cut(by) : change.OrderedBy,
+        Marks = change.Marks | order.Marks,
     };
 
     // The event of a changed setting leaves out the value, which may be a secret.
@@ -130,7 +129,13 @@ internal readonly record struct EventLog(
             var (atMs, lsn) = (UnixMs - (silentMs ?? 0), PrimaryLsn);
             return Amend(
                 next with { OpenEvent = next.Events[^1].Number },
-                e => e with { AtMs = Math.Max(0, atMs), From = before.Primary, FromLsn = lsn });
+                e => e with
+                {
+                    AtMs = Math.Max(0, atMs),
+                    From = before.Primary,
+                    FromLsn = lsn,
+                    Marks = silentMs is null ? EventMarks.UnknownStart : EventMarks.None,
+                });
         }
 
         var self = this;
@@ -143,11 +148,12 @@ internal readonly record struct EventLog(
         {
             // No member knows when writes stopped only if all were down.
             bool isReplayed = Reports[change.From]?.Report.IsRestored == true
-                && change.Cause.Contains(UnknownStart, StringComparison.Ordinal)
-                && !change.Cause.Contains(LostCommits.Replayed, StringComparison.Ordinal);
+                && change.Marks.HasFlag(EventMarks.UnknownStart)
+                && !change.Marks.HasFlag(EventMarks.Replayed);
             return change with
             {
                 Cause = isReplayed ? Cut($"{change.Cause}; {LostCommits.Replayed}") : change.Cause,
+                Marks = isReplayed ? change.Marks | EventMarks.Replayed : change.Marks,
                 FromLsn = ReportedLsn(next, change.From) ?? change.FromLsn,
                 ToLsn = ReportedLsn(next, next.Primary) ?? 0,
             };
