@@ -18,6 +18,12 @@ public sealed class MajorUpgradeTests : PoolerTest
             ALTER DATABASE template1 SET default_transaction_read_only = on
             """);
         await first.ExpectAsync(0, "", "config", "set", "lock_timeout=77s");
+
+        // The standby's server runs without this password, so its trial must get it lent.
+        await first.SqlAsync($"ALTER ROLE CURRENT_USER PASSWORD '{Site.Password}'");
+        await first.ExpectAsync(0, "", "hba", "add", "--before=1", "local all all scram-sha-256");
+        first.Variables = [.. first.Variables, $"PGPASSWORD={Site.Password}"];
+        second.Variables = [.. second.Variables, $"PGPASSWORD={Site.Password}"];
         var load = new PooledLoad(2, await JoinPoolerAsync(Join));
         JsonNode invitation;
         await using (load)
