@@ -52,8 +52,11 @@ public enum EventMarks
     /// <summary>All servers have replayed later WAL than their data had.</summary>
     Replayed = 8,
 
+    /// <summary>The primary has said that it stops, and nothing else has gone wrong.</summary>
+    CleanStop = 16,
+
     /// <summary>All marks together.</summary>
-    All = UnknownStart | LossAccepted | CommitsLost | Replayed,
+    All = UnknownStart | LossAccepted | CommitsLost | Replayed | CleanStop,
 }
 
 /// <summary>A change of the primary, of the rules or of maintenance.</summary>

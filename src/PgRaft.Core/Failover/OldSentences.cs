@@ -27,7 +27,9 @@ public static class OldSentences
     /// <summary>The marks of an event that is stored without any.</summary>
     public static EventMarks MarksOf(FailoverEvent change) => Causes
         .Where(c => change.From != 0 && change.Cause.Contains(c.Part, StringComparison.Ordinal))
-        .Aggregate(EventMarks.None, (marks, c) => marks | c.Mark);
+        .Aggregate(
+            change.Cause == "the primary stops" ? EventMarks.CleanStop : EventMarks.None,
+            (marks, c) => marks | c.Mark);
 
     /// <summary>Returns null if no decision depends on the sentence.</summary>
     public static string? CodeOf(string? sentence)

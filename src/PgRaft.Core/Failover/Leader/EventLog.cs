@@ -85,15 +85,17 @@ internal readonly record struct EventLog(
 
     private static string Cut(string text) => Words.OneLine(text, FailoverEvent.MostTextBytes);
 
-    private static FailoverEvent With(FailoverEvent change, LeaderOrder order) => change with
+    private static FailoverEvent With(FailoverEvent change, LeaderOrder order)
     {
-        Cause = order.Reason is null or LeaderDecision.HandedOver
-            || change.Cause.Contains(order.Reason, StringComparison.Ordinal)
-            ? change.Cause
-            : Cut($"{change.Cause}; then {order.Reason}"),
-        OrderedBy = order.OrderedBy is { } by ? Cut(by) : change.OrderedBy,
-        Marks = change.Marks | order.Marks,
-    };
+        bool isNews = order.Reason is not (null or LeaderDecision.HandedOver)
+            && !change.Cause.Contains(order.Reason, StringComparison.Ordinal);
+        return change with
+        {
+            Cause = isNews ? Cut($"{change.Cause}; then {order.Reason}") : change.Cause,
+            OrderedBy = order.OrderedBy is { } by ? Cut(by) : change.OrderedBy,
+            Marks = (isNews ? change.Marks & ~EventMarks.CleanStop : change.Marks) | order.Marks,
+        };
+    }
 
     // The event of a changed setting leaves out the value, which may be a secret.
     private FailoverState WithSettings(
@@ -134,7 +136,9 @@ internal readonly record struct EventLog(
                     AtMs = Math.Max(0, atMs),
                     From = before.Primary,
                     FromLsn = lsn,
-                    Marks = silentMs is null ? EventMarks.UnknownStart : EventMarks.None,
+                    Marks = silentMs is null ? EventMarks.UnknownStart
+                        : order.Reason is LeaderDecision.PrimaryStops ? EventMarks.CleanStop
+                        : EventMarks.None,
                 });
         }
 

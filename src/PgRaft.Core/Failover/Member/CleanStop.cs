@@ -14,7 +14,7 @@ internal sealed class CleanStop(Roles roles)
     /// </summary>
     public static int WaitMs(FailoverState state) => state.Phase == EpochPhase.Vacant
         && state.Events.Any(
-            e => e.Number == state.OpenEvent && e.Cause == LeaderDecision.PrimaryStops)
+            e => e.Number == state.OpenEvent && e.Marks.HasFlag(EventMarks.CleanStop))
         ? Math.Min(CheckpointLimitMs, state.FailoverAfterMs)
         : 0;
 
