@@ -271,7 +271,7 @@ public readonly struct OperatorOrders(
                 StatusCode.WrongState,
                 $"node {nodeId} is the primary",
                 "Without it, clients would wait until another server has replaced it.",
-                "Run pgraft_switchover() first.");
+                "Switch over first, with \"pgraft switchover\" or pgraft_switchover().");
         }
     }
 
