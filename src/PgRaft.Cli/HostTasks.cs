@@ -27,7 +27,11 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
     /// <param name="Work">Turns the request into the answer.</param>
     /// <param name="IsLong">The caller gets a ticket at once, for which it fetches the answer. That
     /// must not be empty.</param>
-    private sealed record Row(TimeSpan Limit, Func<string, string> Work, bool IsLong = false);
+    private sealed record Row(TimeSpan Limit, Func<string, string> Work, bool IsLong = false)
+    {
+        /// <summary>The answer at the time limit. Without one, the task has failed then.</summary>
+        public string? Overdue { get; init; }
+    }
 
     private string Answers => $"{server.Home}/{MemberFiles.Tasks}";
 
@@ -73,7 +77,12 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
     private Row RowOf(string name) => name switch
     {
         HostTask.Await => new(Minute, ticket => Await(NumberOf(ticket))),
-        BackupUpkeep.TryTask => new(10 * Minute, _ => new BackupUpkeep(server).TryRepository()),
+
+        // The limit is below the caller's, who would otherwise blame the server.
+        BackupUpkeep.TryTask => new(Minute / 2, _ => new BackupUpkeep(server).TryRepository())
+        {
+            Overdue = "the repository has not answered within 30 s",
+        },
         BackupSetup.StoreTask =>
             new(10 * Minute, new BackupSetup(server, _output).Store, IsLong: true),
         BackupRun.Task => new(BackupRun.Limit, new BackupRun(server).Make, IsLong: true),
@@ -90,15 +99,27 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
 
     private void Do(string request, bool mayDetach, Action<ExitCode, string> answer)
     {
-        void Fail(CommandException e) => answer(
+        // At the limit the task's programs are ended, and their failure is no second answer.
+        int answers = 0;
+        void Tell(ExitCode code, string text)
+        {
+            if (Interlocked.Increment(ref answers) == 1)
+            {
+                answer(code, text);
+            }
+        }
+
+        void Fail(CommandException e) => Tell(
             e.Code,
             $"{ServerLog.OneLine(e.Message)}\n{ServerLog.OneLine(e.Hint ?? "")}\n{e.Detail}");
 
         try
         {
             var row = RowOf(settings.Name);
-            using var limit = Detached.EndAfter(row.Limit, Fail);
-            answer(ExitCode.Done, row.IsLong && mayDetach ? Detach(request) : row.Work(request));
+            using var limit = row.Overdue is { } overdue
+                ? Detached.EndAfter(row.Limit, _ => Tell(ExitCode.Done, overdue), ExitCode.Done)
+                : Detached.EndAfter(row.Limit, Fail);
+            Tell(ExitCode.Done, row.IsLong && mayDetach ? Detach(request) : row.Work(request));
         }
         catch (Exception e)
         {

@@ -68,6 +68,21 @@ public sealed class RemoteBackupTests : BackupTest
         Assert.Equal("", await AskAsync(standby, "analyst", Last));
     }
 
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task A_repository_that_hangs_is_not_taken_for_a_server_that_is_down()
+    {
+        var (sites, _) = await StartAsync(1, "archive_mode = on\n");
+        await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        string file = Directory.GetFiles(Repo, "backup.info", SearchOption.AllDirectories).Single();
+        File.Delete(file);
+        await Command.RunAsync("mkfifo", file);
+
+        string findings = await sites[0].ExpectAsync(6, "has not answered within 30 s", "check");
+
+        Assert.DoesNotContain("it was not checked", findings);
+    }
+
     private static async Task AssertHostIsInspectedAsync(Site primary)
     {
         Assert.Equal("t", await AskAsync(primary, "keeper", "SELECT pgraft.inspect_host()"));

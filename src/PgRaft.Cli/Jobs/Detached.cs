@@ -30,14 +30,15 @@ internal static class Detached
 
     /// <summary>Ends this process and the programs that it runs, unless the result is disposed of
     /// in time. The process must lead its group, as all do that the shim starts.</summary>
-    public static Timer EndAfter(TimeSpan limit, Action<CommandException> report) => new(
+    public static Timer EndAfter(
+        TimeSpan limit, Action<CommandException> report, ExitCode code = ExitCode.Failed) => new(
         state =>
         {
             ServerLog.Try(() => report(new(
                 ExitCode.Failed, $"it was ended at its time limit of {limit.TotalMinutes:0} min")));
             _ = Libc.signal(Terminate, Ignore);
             _ = Libc.kill(-Environment.ProcessId, Terminate);
-            Environment.Exit((int)ExitCode.Failed);
+            Environment.Exit((int)code);
         },
         null, limit, Timeout.InfiniteTimeSpan);
 }

@@ -173,6 +173,14 @@ internal sealed class Views(ClusterAccess cluster, Output output)
         return session;
     }
 
+    private IEnumerable<JsonNode> FindingsOfBackups(int id, Session session)
+    {
+        using var slow = new Timer(
+            _ => output.Progress("Waiting", $"node {id} asks the backups' repository"), null,
+            TimeSpan.FromSeconds(10), Timeout.InfiniteTimeSpan);
+        return BackupReport.FindingsOf(id, session);
+    }
+
     private IEnumerable<JsonNode> FindingsOf(
         MemberRow member, Session? open, LoginComparison logins)
     {
@@ -189,7 +197,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                 && session.IsTrue(HasInspectionFailed);
             var rows = session.Rows(query, id).Select(row => row!.DeepClone())
                 .Concat(RotationPlan.FindingsOf(id, session))
-                .Concat(BackupReport.FindingsOf(id, session));
+                .Concat(FindingsOfBackups(id, session));
             return !hasFailed ? rows : rows.Append(FindingRow.Of(
                 id, "unknown", "successor",
                 "its host was not inspected just now, so locales and libraries may have changed",
