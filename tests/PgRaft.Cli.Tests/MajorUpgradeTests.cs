@@ -19,6 +19,9 @@ public sealed class MajorUpgradeTests : PoolerTest
             """);
         await first.ExpectAsync(0, "", "config", "set", "lock_timeout=77s");
 
+        // A newer minor release can give columns an option that the new version does not know yet.
+        await first.SqlAsync("UPDATE pg_attribute SET attoptions = NULL WHERE attrelid >= 16384");
+
         // The standby's server runs without this password, so its trial must get it lent.
         await first.SqlAsync($"ALTER ROLE CURRENT_USER PASSWORD '{Site.Password}'");
         await first.ExpectAsync(0, "", "hba", "add", "--before=1", "local all all scram-sha-256");
