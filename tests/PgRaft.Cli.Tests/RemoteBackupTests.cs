@@ -32,7 +32,7 @@ public sealed class RemoteBackupTests : BackupTest
             $"host a zoë 127.0.0.9/32 radius radiusservers=127.0.0.1 radiussecrets={Passphrase}");
         Assert.Contains("zoë", File.ReadAllText($"{primary.Config}/pg_hba.conf"));
         Assert.Empty(Directory.GetFiles($"{standby.Data}/base/pgsql_tmp"));
-        string log = File.ReadAllText($"{standby.Home}/server.log");
+        string log = File.ReadAllText($"{standby.Root}/log");
         Assert.Contains("change_login_rules", log);
         Assert.DoesNotContain(Passphrase, log);
         Assert.Contains("only a member may", await AskAsync(primary, "keeper", HasState));
