@@ -30,11 +30,13 @@ internal sealed class Status(ClusterAccess cluster, Output output)
     }
 
     public static ExitCode CodeOf(JsonObject database) =>
-        (bool?)database["takes_writes"] != true ? ExitCode.Unavailable
-        : (string?)database["state"] != "healthy"
-            || database["problems"] is JsonArray { Count: > 0 }
-            ? ExitCode.Degraded
-        : ExitCode.Done;
+        SummaryRow.Of(database) switch
+        {
+            { TakesWrites: not true } => ExitCode.Unavailable,
+            { State: "healthy" } when database["problems"] is not JsonArray { Count: > 0 } =>
+                ExitCode.Done,
+            _ => ExitCode.Degraded,
+        };
 
     private JsonObject Read()
     {
@@ -56,8 +58,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         {
             if (session is not null)
             {
-                isRemoved = !answers[0].IsInformed
-                    && session.IsTrue("(SELECT worker = 'REMOVED' FROM pgraft.health)");
+                isRemoved = !answers[0].IsInformed && session.ReadHealth().Worker == "REMOVED";
 
                 // Without a leader, the views would wait for an election, so the timeout is short.
                 session.Execute(
@@ -136,8 +137,8 @@ internal sealed class Status(ClusterAccess cluster, Output output)
     // and another host may have its node id there.
     private static bool IsOutside(JsonArray members, Journal? journal) =>
         members.Count > 0 && journal is { Progress.IsDone: true, Membership.Member: var own }
-        && !members.Any(m => (int)m!["node_id"]! == own.NodeId
-            && ((string?)m["host"] ?? own.Address) == own.Address);
+        && !members.As(ViewJson.Default.NodeRowArray)
+            .Any(m => m.NodeId == own.NodeId && (m.Host ?? own.Address) == own.Address);
 
     // A witness has no server and so no address, and that of a silent server may not be known.
     private static JsonArray WithHosts(MemberRow[] rows, Session session)
@@ -169,7 +170,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
 
         if (status["members"] is JsonArray { Count: > 0 } members)
         {
-            lines.Add((string?)status["state"] == "unknown"
+            lines.Add(SummaryRow.Of(status).State == "unknown"
                 ? $"\nAs far as node {status["seen_by"]} knows:"
                 : "");
             lines.Add(TextTable.Of(
@@ -185,7 +186,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 ("POOLING", p => p["pool_mode"]), ("STATE", p => p["state"]))]);
         }
 
-        if ((bool?)status["quorum"] == false)
+        if (status.As(ViewJson.Default.HealthRow).Quorum == false)
         {
             lines.Add(status["living_primary"] is { } evidence
                 ? $"\nNo majority answers here, but {evidence}. Check this host's network."
