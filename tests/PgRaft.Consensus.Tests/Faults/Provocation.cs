@@ -10,8 +10,8 @@ namespace PgRaft.Consensus.Tests.Faults;
 internal sealed class Provocation(FaultPlan plan, FaultyNetwork network)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Election = TimeSpan.FromSeconds(10);
     private readonly Random _random = new(plan.Seed + 11);
-    private long _committed;
 
     /// <summary>What of the unsynced survives; null = what chance will have.</summary>
     public Survival? Survives => plan.Sabotage is Sabotage.LogNotSynced or Sabotage.VoteNotSynced
@@ -27,13 +27,17 @@ internal sealed class Provocation(FaultPlan plan, FaultyNetwork network)
         _ => null,
     };
 
-    // Once something was committed that nobody may have on the medium.
+    // Once something was committed that nobody may have on the medium. The loss shows only in the
+    // next leader's log, so the fault includes its election, however little of the run is left.
     private async Task<string> AllLosePowerAsync(List<RunMember> members)
     {
-        await UntilAsync(() => members.Max(CommitIndex) > _committed);
-        _committed = members.Max(CommitIndex);
+        await UntilAsync(() => members.Exists(Leads), Election);
+        long committed = members.Max(CommitIndex);
+        await UntilAsync(() => members.Max(CommitIndex) > committed);
         members.ForEach(m => m.CutPower());
         await Task.WhenAll(members.Select(m => m.CrashAsync(Survival.Nothing, new Random(0))));
+        await Task.WhenAll(members.Select(m => m.StartAsync()));
+        await UntilAsync(() => members.Exists(Leads), Election);
         return "power failure of all";
     }
 
@@ -79,10 +83,10 @@ internal sealed class Provocation(FaultPlan plan, FaultyNetwork network)
         }
     }
 
-    private static async Task UntilAsync(Func<bool> condition)
+    private static async Task UntilAsync(Func<bool> condition, TimeSpan? limit = null)
     {
         var clock = Stopwatch.StartNew();
-        while (!condition() && clock.Elapsed < Patience)
+        while (!condition() && clock.Elapsed < (limit ?? Patience))
         {
             // A poll with a deadline.
             await Task.Delay(2);
