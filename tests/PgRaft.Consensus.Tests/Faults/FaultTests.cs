@@ -77,7 +77,10 @@ public sealed class FaultTests
         var summary = new FaultSummary { Keeps = false };
         for (int seed = 1; seed <= ControlRuns; seed++)
         {
-            var found = await summary.RunAsync(new FaultPlan(seed, 3) { Sabotage = sabotage });
+            // A forged consent shows only if the election is shorter than the old leader's lease.
+            var plan = new FaultPlan(seed, 3) { Sabotage = sabotage };
+            var found = await summary.RunAsync(
+                sabotage == Sabotage.ForgedConsent ? plan with { ElectionTimeoutMs = 750 } : plan);
             if (found.FirstOrDefault(v => v.Contains(check, StringComparison.Ordinal)) is { } what)
             {
                 TestContext.Current.TestOutputHelper?.WriteLine(

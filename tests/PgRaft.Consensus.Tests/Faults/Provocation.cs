@@ -24,6 +24,7 @@ internal sealed class Provocation(FaultPlan plan, FaultyNetwork network)
         Sabotage.LogNotSynced => await AllLosePowerAsync(members),
         Sabotage.VoteNotSynced => await VoterLosesPowerAsync(members),
         Sabotage.LeaseTooLong or Sabotage.FenceIgnored => await LeaderIsLostAsync(members),
+        Sabotage.ForgedConsent => await LeaderIsReplacedAsync(members),
         _ => null,
     };
 
@@ -67,6 +68,15 @@ internal sealed class Provocation(FaultPlan plan, FaultyNetwork network)
         network.Isolate(leader.NodeId, members.Select(m => m.NodeId));
         await UntilAsync(() => members.Exists(m => m != leader && Leads(m)));
         return "isolated leader";
+    }
+
+    // The forged request does it. Another fault would only end the lease that it is to overlap.
+    private static async Task<string> LeaderIsReplacedAsync(List<RunMember> members)
+    {
+        await UntilAsync(() => members.Exists(Leads), Election);
+        var leader = members.Find(Leads);
+        await UntilAsync(() => members.Exists(m => m != leader && Leads(m)), Election);
+        return "forged consent";
     }
 
     private static bool Leads(RunMember member) => FaultClients.Leads(member.Node);
