@@ -1,5 +1,5 @@
 // The verbs that operate a cluster, one after another on one that has been lived in. Restores,
-// removals and init have their own tests on it.
+// removals, copies, changes of the primary and init have their own tests on it.
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
@@ -17,9 +17,12 @@ public sealed class LivedInVerbTests : LivedInTest
         await InsertAsync(primary, 2);
         await primary.ExpectAsync(0, "is complete", "backup");
         await first.AwaitHealthyAsync();
-        await third.ExpectAsync(0, "Node 3 follows", "reinit");
+        await first.ExpectAsync(0, "Node 1 is at 127.0.0.31", "move", "--address", "127.0.0.31");
         await first.AwaitHealthyAsync();
         await AwaitPooledRowsAsync("1 2");
+
+        await first.ExpectAsync(0, "has finished", "restart");
+        await first.AwaitHealthyAsync();
 
         await Task.WhenAll(first.CrashAsync(), primary.CrashAsync());
         await third.AwaitAsync(4, "run \"pgraft recover\"", "status");

@@ -2,17 +2,17 @@
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
-public sealed class OperationTests : ProgramTest
+public sealed class OperationTests : LivedInTest
 {
     [Fact]
     public async Task A_standby_is_copied_again_and_replaced_with_a_command_each()
     {
-        var (first, invitation) = await NewClusterAsync();
-        var second = await JoinAsync(invitation);
-        await second.ExpectAsync(3, "cannot be spared", "reinit");
-        var third = await JoinAsync(await second.JsonAsync("token"));
-        await first.AwaitHealthyAsync();
-        await first.ExpectAsync(3, "is the primary", "reinit");
+        var primary = await StartLivedInAsync(2);
+        var standby = Sites[0];
+        await standby.ExpectAsync(3, "cannot be spared", "reinit");
+        var third = await AddAsync(await standby.JsonAsync("token"));
+        await primary.AwaitHealthyAsync();
+        await primary.ExpectAsync(3, "is the primary", "reinit");
         await third.ExpectAsync(3, "is node 3", "undo");
         await third.SqlAsync("ALTER SYSTEM SET work_mem = '7MB'");
         File.CreateSymbolicLink($"{third.Data}/pg_tblspc/1", $"{third.Data}/base");
@@ -34,17 +34,17 @@ public sealed class OperationTests : ProgramTest
         Assert.Equal(
             "3|1", await third.SqlAsync("SELECT current_setting('pgraft.node_id'), i FROM t"));
 
-        await second.ExpectAsync(0, "Node 3 is removed", "remove", "node 3");
-        await third.ExpectAsync(3, "--replace", third.Join(invitation));
-        await third.AwaitAsync(0, "has joined", [.. third.Join(invitation), "--replace"]);
+        await standby.ExpectAsync(0, "Node 3 is removed", "remove", "node 3");
+        await third.ExpectAsync(3, "--replace", third.Join(Invitation));
+        await third.AwaitAsync(0, "has joined", [.. third.Join(Invitation), "--replace"]);
         Assert.True(Directory.Exists($"{Directory.GetDirectories(third.Home, "old.*")[0]}/raft"));
-        await first.AwaitHealthyAsync();
-        await AssertOrdersAsync(first, third);
+        await primary.AwaitHealthyAsync();
+        await AssertOrdersAsync(primary, third);
     }
 
     private static async Task AssertOrdersAsync(Site primary, Site standby)
     {
-        await primary.ExpectAsync(3, "switchover", "remove", "1");
+        await primary.ExpectAsync(3, "switchover", "remove", "2");
         await primary.ExpectAsync(2, "9", "switchover", "--to", "9");
         await primary.ExpectAsync(2, "pgraft failover --help", "failover", "1");
         await primary.ExpectAsync(0, "Node 3 is the primary", "switchover", "--to", "3");
