@@ -13,6 +13,10 @@ public abstract class BackupTest : ProgramTest
     /// <summary>NAME=VALUE, for the program on each new host.</summary>
     private protected string[] HostVariables { get; set; } = [];
 
+    /// <summary>Each new host gets the programs of <see cref="NewMajor"/>, and the pgBackRest that
+    /// PGRAFT_PGBACKREST names.</summary>
+    private protected bool HasNewMajor { get; set; }
+
     private protected string Tool => $"{_tools}/pgbackrest";
 
     private protected static Task<string> RowsAsync(Site site) =>
@@ -52,13 +56,14 @@ public abstract class BackupTest : ProgramTest
         {
             _tools = await TestRun.NewDirectoryAsync("backrest");
             Repo = $"{_tools}/it's a repo";
-            File.Copy(BackupToolTests.Program, Tool);
+            string? newer = Environment.GetEnvironmentVariable("PGRAFT_PGBACKREST");
+            File.Copy((HasNewMajor ? newer : null) ?? BackupToolTests.Program, Tool);
         }
 
         var site = await NewSiteAsync();
         site.Variables =
             [$"PATH={_tools}:{Environment.GetEnvironmentVariable("PATH")}", .. HostVariables];
-        return site;
+        return HasNewMajor ? NewMajor.InstallOn(site) : site;
     }
 
     /// <summary>The first is the primary, and its table has the number 1. Its database is no copy

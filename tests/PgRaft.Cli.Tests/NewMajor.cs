@@ -8,6 +8,8 @@ namespace PgRaft.Cli.Tests;
 
 internal static class NewMajor
 {
+    public static bool IsStaged => Environment.GetEnvironmentVariable("PGRAFT_BINDIRS") is not null;
+
     public static string Version => Newest[0];
 
     public static string[] Upgrade => ["upgrade", "--to", Version];
@@ -21,17 +23,16 @@ internal static class NewMajor
     /// <summary>The program finds it from now on, and so do the servers that it starts.</summary>
     public static Site InstallOn(Site site)
     {
-        string path = site.Variables is [var own]
+        string path = site.Variables is [var own, ..]
             ? own
             : $"PATH={Environment.GetEnvironmentVariable("PATH")}";
-        site.Variables = [$"{path}:{Newest[1]}"];
+        site.Variables = [$"{path}:{Newest[1]}", .. site.Variables.Skip(1)];
         return site;
     }
 
     /// <summary>The directory of the programs that can start a data directory.</summary>
     public static string ProgramsFor(string data) =>
-        Environment.GetEnvironmentVariable("PGRAFT_BINDIRS") is not null
-        && File.Exists($"{data}/PG_VERSION")
+        IsStaged && File.Exists($"{data}/PG_VERSION")
         && File.ReadAllText($"{data}/PG_VERSION").Trim() == Version
             ? Newest[1]
             : TestRun.BinDirectory;

@@ -46,6 +46,9 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     /// <summary>NAME=VALUE, for each run of the program.</summary>
     public string[] Variables { get; set; } = [];
 
+    /// <summary>How long one run of the program may take.</summary>
+    public TimeSpan Deadline { get; set; } = Command.Deadline;
+
     public string[] OnHost =>
         place.NetworkNamespace is { } name ? ["ip", "netns", "exec", name] : [];
 
@@ -94,7 +97,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
 
     public Task<CommandResult> TryRunAsync(string[] arguments, params string[] environment) =>
         Command.TryRunAsync(
-            "env",
+            Deadline, "env",
             [.. OnHost, "env", .. Variables, .. environment, Program, .. arguments, "-D", Config]);
 
     /// <summary>Returns all that it has printed.</summary>
@@ -188,7 +191,7 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
         [
             "STARTED_BY=hand", .. OnHost,
             .. TestRun.IsRoot ? (string[])["runuser", "-u", TestRun.ServerUser, "--"] : [],
-            $"{TestRun.BinDirectory}/pg_ctl", "-s", "-D", Config, "-l", $"{root}/log",
+            $"{NewMajor.ProgramsFor(Data)}/pg_ctl", "-s", "-D", Config, "-l", $"{root}/log",
             .. arguments,
         ]);
 

@@ -11,7 +11,7 @@ internal sealed record CommandResult(int Status, string Output);
 
 internal static class Command
 {
-    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
+    public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     /// <summary>Runs a program as the caller; throws unless it ends with status 0.</summary>
     public static async Task<string> RunAsync(string program, params string[] arguments)
@@ -77,7 +77,11 @@ internal static class Command
             : Task.CompletedTask;
     }
 
-    public static async Task<CommandResult> TryRunAsync(string program, params string[] arguments)
+    public static Task<CommandResult> TryRunAsync(string program, params string[] arguments) =>
+        TryRunAsync(Deadline, program, arguments);
+
+    public static async Task<CommandResult> TryRunAsync(
+        TimeSpan limit, string program, string[] arguments)
     {
         var start = new ProcessStartInfo(program, arguments)
         {
@@ -89,7 +93,7 @@ internal static class Command
         using var process = Process.Start(start)
             ?? throw new InvalidOperationException($"{program} did not start.");
         process.StandardInput.Close();
-        using var deadline = new CancellationTokenSource(Deadline);
+        using var deadline = new CancellationTokenSource(limit);
         try
         {
             var output = process.StandardOutput.ReadToEndAsync(deadline.Token);
@@ -101,7 +105,7 @@ internal static class Command
         {
             process.Kill(entireProcessTree: false);
             throw new TimeoutException(
-                $"{program} {string.Join(' ', arguments)}: not done in {Deadline}.");
+                $"{program} {string.Join(' ', arguments)}: not done in {limit}.");
         }
     }
 

@@ -9,13 +9,15 @@ namespace PgRaft.Cli.Tests;
 
 internal sealed class Administrator(Site[] sites, Action<string> tell)
 {
-    private readonly ConcurrentDictionary<(Site, string), string[]> _typed = [];
+    private readonly ConcurrentDictionary<(Site Site, string Verb), string[]> _typed = [];
 
     /// <summary>Whether an unfinished command is taken back where the status offers that.</summary>
     public bool PrefersUndo { get; set; }
 
     /// <summary>Whether a host that was left behind tries to keep its data.</summary>
     public bool PrefersRewind { get; set; }
+
+    public IEnumerable<string> Verbs => _typed.Keys.Select(key => key.Verb);
 
     /// <param name="site">The host.</param>
     /// <param name="command">The program's arguments.</param>
@@ -24,18 +26,14 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
     public async Task<CommandResult> RunAsync(Site site, string[] command, int cuts = 0)
     {
         _typed[(site, command[0])] = command;
+
+        // One command may wait two minutes for another before it begins.
+        site.Deadline = TimeSpan.FromMinutes(5);
         string[] cutting = cuts > 0 ? await Site.CuttingAsync("") : [];
         CommandResult result;
         do
         {
-            try
-            {
-                result = await site.TryRunAsync(command, cutting);
-            }
-            catch (TimeoutException e)
-            {
-                (result, cuts) = (new(Site.Killed, e.Message), 0);
-            }
+            result = await site.TryRunAsync(command, cutting);
         }
         while (result.Status == Site.Killed && --cuts > 0);
 
@@ -45,11 +43,29 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
         return result;
     }
 
+    /// <summary>Runs a command that must succeed, once more after its interruptions.</summary>
+    public async Task<JsonNode> CompleteAsync(Site site, string[] command, int cuts = 0)
+    {
+        var result = await RunAsync(site, [.. command, "--json"], cuts);
+        if (result.Status == Site.Killed)
+        {
+            result = await RunAsync(site, [.. command, "--json"]);
+        }
+
+        Assert.True(result.Status == 0, result.Output);
+        return JsonOf(result);
+    }
+
     /// <summary>Runs pg_ctl, which fails if a command has taken the server away.</summary>
     public async Task ControlAsync(Site site, params string[] arguments)
     {
         tell($"{NameOf(site)}: pg_ctl {string.Join(' ', arguments)}");
-        await site.PgCtlAsync(arguments).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Command.TryRunAsServerUserAsync(
+            "env",
+            [
+                site.Variables[0], $"{NewMajor.ProgramsFor(site.Data)}/pg_ctl", "-D", site.Config,
+                "-l", $"{site.Root}/log", .. arguments,
+            ]);
     }
 
     /// <summary>Returns the one primary, once every host calls the cluster healthy.</summary>
@@ -93,7 +109,8 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
     private static JsonNode JsonOf(CommandResult result) =>
         JsonNode.Parse(result.Output.Split('\n')[0])!;
 
-    private string NameOf(Site site) => $"host {Array.IndexOf(sites, site) + 1}";
+    private string NameOf(Site site) =>
+        sites.Contains(site) ? $"host {Array.IndexOf(sites, site) + 1}" : "a further host";
 
     // Takes one step on a host, and returns what was wrong there.
     private async Task<string?> TendAsync(Site site)

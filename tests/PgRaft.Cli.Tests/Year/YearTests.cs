@@ -14,12 +14,21 @@ public sealed class YearTests : LivedInTest
         "switchover", "failover", "restart", "before-stop", "pause 10m", "rotate", "token",
         "config set work_mem=1N00kB", "config unset work_mem", "hba add local~dbN~all~reject",
         "backup", "backup list", "backup verify", "backup setup --keep 1Nd", "history", "uri",
+        "check", "completion",
     ];
 
     private static readonly string[] OnStandby =
         ["reinit", "remove --here", "move --address 127.0.1.N"];
 
-    private static readonly string[] BadDays = ["restore", "recover"];
+    // Each of these has a round of its own.
+    private static readonly string[] Alone =
+    [
+        "restore", "recover", "backup end", "adopt", "run", "join --witness", "join --replica",
+        "join --pooler",
+    ];
+
+    // Each of these happens once, if a newer version of PostgreSQL is staged.
+    private static readonly string[] Upgrades = ["upgrade --back", "upgrade --finish"];
 
     private Random _random = null!;
     private Administrator _person = null!;
@@ -41,38 +50,66 @@ public sealed class YearTests : LivedInTest
     private static void Tell(string text) =>
         TestContext.Current.TestOutputHelper!.WriteLine($"{DateTime.UtcNow:HH:mm:ss} {text}");
 
+    private static bool MayOverlap(string text) => OnAnyHost.Concat(OnStandby).Contains(text);
+
     private async Task RunAsync(int seed, int operations)
     {
         Tell($"seed {seed}");
+        HasNewMajor = NewMajor.IsStaged;
         var primary = await StartLivedInAsync(3);
         await primary.SqlAsync("CREATE TABLE ledger (i integer PRIMARY KEY) TABLESPACE space");
         await primary.ExpectAsync(0, "", "config", "set", "failover_after=5s");
+        await Command.RunAsync($"{TestRun.Top}/build/pgbouncer.sh", Path.GetDirectoryName(Tool)!);
         (_random, _person) = (new(seed), new(Sites, Tell));
+        if (HasNewMajor)
+        {
+            // A standby looks for the new programs in the PATH with which it was started.
+            await _person.ControlAsync(Sites[0], "restart");
+        }
+
         Owned.Push(_ledger = new(Sites, Pooler));
-        var plan = new Queue<string>(Shuffled().Take(operations));
+        var plan = new Queue<string>(Plan(operations));
+        operations = plan.Count;
         for (int round = 1; ; round++)
         {
             primary = await _person.RepairAsync();
             await _ledger.AwaitCommitsAsync(1);
-            bool?[] safe = await _ledger.CheckAsync(Sites);
+            await _ledger.CheckAsync(Sites);
             Array.ForEach([.. Sites.SelectMany(site => site.OldData)], Removal.Remove);
             Tell($"{operations - plan.Count} operations, {_ledger.Commits} commits: all is well");
             if (plan.Count == 0)
             {
+                Tell($"verbs: {string.Join(' ', _person.Verbs.Distinct().Order())}");
                 return;
             }
 
             (_person.PrefersUndo, _person.PrefersRewind) = (OneIn(2), OneIn(2));
-            await (!BadDays.Contains(plan.Peek()) ? OperateAsync(plan, primary, round)
-                : plan.Dequeue() == "restore" ? GoBackAsync(primary, safe, round)
-                : LoseMajorityAsync(safe));
+            await (MayOverlap(plan.Peek())
+                ? OperateAsync(plan, primary, round)
+                : OperateAloneAsync(plan.Dequeue(), primary));
         }
+    }
+
+    private string[] Plan(int operations)
+    {
+        if (Environment.GetEnvironmentVariable("PGRAFT_YEAR_PLAN") is { } given)
+        {
+            return given.Split(',');
+        }
+
+        string[] plan = [.. Shuffled().Take(operations)];
+        if (NewMajor.IsStaged)
+        {
+            (plan[operations / 3], plan[operations * 2 / 3]) = (Upgrades[0], Upgrades[1]);
+        }
+
+        return plan;
     }
 
     // Each command has its turn before any has a second.
     private IEnumerable<string> Shuffled()
     {
-        for (string[] all = [.. OnAnyHost, .. OnStandby, .. BadDays]; ;)
+        for (string[] all = [.. OnAnyHost, .. OnStandby, .. Alone]; ;)
         {
             _random.Shuffle(all);
             foreach (string command in all)
@@ -89,6 +126,7 @@ public sealed class YearTests : LivedInTest
     private async Task OperateAsync(Queue<string> plan, Site primary, int round)
     {
         int cuts = OneIn(2) ? _random.Next(1, 9) : 0;
+        string first = plan.Peek();
         List<Task<CommandResult>> commands = [];
         do
         {
@@ -101,15 +139,53 @@ public sealed class YearTests : LivedInTest
                 ],
                 cuts));
         }
-        while (plan.TryPeek(out string? next) && !BadDays.Contains(next) && OneIn(2));
+        while (plan.TryPeek(out string? next) && MayOverlap(next) && OneIn(2));
 
         var all = Task.WhenAll(commands);
         bool hasFailure = OneIn(3);
         await (hasFailure ? FailAsync(all) : all);
         if (await all is [var alone] && !hasFailure && cuts == 0)
         {
-            Assert.True(alone.Status == 0, $"An undisturbed command has failed: {alone.Output}");
+            // The lived-in cluster has findings, such as its lagging slot.
+            Assert.True(
+                alone.Status == 0 || (first == "check" && alone.Status == (int)ExitCode.Degraded),
+                $"An undisturbed command has failed: {alone.Output}");
         }
+    }
+
+    private Task OperateAloneAsync(string text, Site primary)
+    {
+        Tell(text);
+        var day = new BadDays(Sites, _person, _ledger, _random);
+        return text switch
+        {
+            "restore" => day.RestoreAsync(primary),
+            "recover" => day.LoseMajorityAsync(),
+            "upgrade --back" => day.UpgradeAndGoBackAsync(primary),
+            "upgrade --finish" => day.UpgradeAsync(primary),
+            "backup end" => EndAndResumeBackupsAsync(),
+            _ => ReceiveGuestAsync(text, primary),
+        };
+    }
+
+    private async Task EndAndResumeBackupsAsync()
+    {
+        await _person.CompleteAsync(Any(Sites), ["backup", "end"], _random.Next(3));
+        await _person.CompleteAsync(
+            Any(Sites), ["backup", "setup", "--repo", Repo], _random.Next(3));
+    }
+
+    private async Task ReceiveGuestAsync(string text, Site primary)
+    {
+        var guests = new Guests(_person, _ledger, _random);
+        var guest = await (text == "join --replica" ? NewUnusedHostAsync() : NewHostAsync());
+        await (text switch
+        {
+            "adopt" => guests.AdoptAsync(primary, guest),
+            "run" => guests.RunAsync(primary, guest),
+            _ => guests.JoinAsync(primary, guest, text.Split(' ')[1]),
+        });
+        await Owned.Pop().DisposeAsync();
     }
 
     private async Task FailAsync(Task commands)
@@ -130,43 +206,5 @@ public sealed class YearTests : LivedInTest
         await _person.ControlAsync(site, "stop", "-m", "immediate");
         await Task.WhenAny(_ledger.AwaitCommitsAsync(5), Task.Delay(TimeSpan.FromSeconds(10)));
         await _person.ControlAsync(site, "start", "-t", "20");
-    }
-
-    private async Task GoBackAsync(Site primary, bool?[] safe, int round)
-    {
-        await primary.SqlAsync($"SELECT pg_create_restore_point('round{round}')");
-        int first = _ledger.Mark().Length;
-        await _ledger.AwaitCommitsAsync(5);
-        int[] later =
-            [.. _ledger.Mark().Index().Skip(first).Where(r => r.Item == true).Select(r => r.Index)];
-        await BeginAgainAsync(primary, ["restore", "--to-point", $"round{round}"]);
-        _ledger.AcceptLoss(safe, later);
-        await JoinOthersAsync(primary);
-    }
-
-    private async Task LoseMajorityAsync(bool?[] safe)
-    {
-        var survivor = Any(Sites);
-        await Task.WhenAll(Sites.Except([survivor]).Select(site => site.CrashAsync()));
-        await survivor.AwaitAsync(4, "run \"pgraft recover\"", "status");
-        await BeginAgainAsync(survivor, ["recover"]);
-        _ledger.AcceptLoss(safe, []);
-        await JoinOthersAsync(survivor);
-    }
-
-    private async Task BeginAgainAsync(Site site, string[] command)
-    {
-        var result = await _person.RunAsync(site, command, cuts: _random.Next(3));
-        result = result.Status == Site.Killed ? await _person.RunAsync(site, command) : result;
-        Assert.True(result.Status == 0, result.Output);
-    }
-
-    // Both commands end by printing this.
-    private async Task JoinOthersAsync(Site primary)
-    {
-        foreach (var site in Sites.Except([primary]))
-        {
-            await _person.JoinAsync(site);
-        }
     }
 }
