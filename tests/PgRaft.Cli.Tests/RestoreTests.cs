@@ -144,7 +144,13 @@ public sealed class RestoreTests : LivedInTest
         await site.SqlAsync("SELECT pg_create_restore_point('early')");
         await InsertAsync(site, 2);
         await site.SqlAsync("SELECT pg_create_restore_point('late')");
+        await site.CutAsync("setup.jsonFounding", ["restore", "--to-point", "late"]);
+        await site.ExpectAsync(3, "too far for another target", "restore", "--to-point", "early");
+        await site.ExpectAsync(3, "too far for another target", "restore", "--to", "1s ago");
         await site.ExpectAsync(0, "this server alone", "restore", "--to-point", "late");
+        Assert.Matches(
+            $"restored from backup {label}.*point \"late\"",
+            await site.ExpectAsync(0, "", "history"));
         await InsertAsync(site, 3);
 
         // A backup of the new generation may be under way.

@@ -66,8 +66,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     /// <param name="server">It may have no data directory yet.</param>
     /// <param name="output">Receives the progress and the result.</param>
     /// <param name="place">The repository, or null for the one that the member uses.</param>
-    /// <param name="wish">The backup and the target. They are ignored if an interrupted restore has
-    /// come too far to be undone.</param>
+    /// <param name="wish">The backup and the target.</param>
     public static ExitCode Run(
         SetupOptions options, LocalServer server, Output output, RepositoryPlace? place,
         RecoveryWish wish)
@@ -82,6 +81,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         {
             wish = wish.AsConfirmed(journal.Progress.Restore!.Recovery);
             begun.Undo();
+            output.Step("Restore", "the interrupted one is taken back");
             journal = Journal.Read(server);
         }
 
@@ -99,6 +99,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         else
         {
             journal.RequireSame(Verb, options);
+            wish.RequireSame(journal.Progress.Restore!.Recovery);
             new Restore(journal, options, output).RequireNoSuccessor();
             output.Step("Restore", $"continues with {journal.Progress.Restore!.Recovery.Text}");
         }
@@ -298,6 +299,13 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         Control.Start();
         Generation.Found(Kept.State);
         new RestoredPlan(Server, Tool).Resume(Plan.Place, Options.StallLimit, Output);
+        Wait.For(Output, Options.StallLimit, () =>
+        {
+            // The deletion of a record that does not exist only adds the event to the history.
+            using var session = Session.OpenLocal(Server, Session.Patient);
+            Records.Of(session)?.Delete(Verb, null, $"restored from {Plan.Recovery.Text}");
+            return null;
+        });
     }
 
     private void Invite()

@@ -42,6 +42,23 @@ internal sealed record RecoveryWish(
         ? this with { Time = DateTimeOffset.Parse(begun.Time!, CultureInfo.InvariantCulture) }
         : this;
 
+    /// <summary>Refuses any other target than that of a restore which can only be finished.
+    /// </summary>
+    public void RequireSame(Recovery begun)
+    {
+        var time = begun.Time is null
+            ? (DateTimeOffset?)null
+            : DateTimeOffset.Parse(begun.Time, CultureInfo.InvariantCulture);
+        if ((AsConfirmed(begun).Time ?? time, Point ?? begun.Point, Label ?? begun.Label)
+            != (time, begun.Point, begun.Label))
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"a restore has not finished, of {begun.Text}",
+                "It has come too far for another target. Finish it with \"pgraft restore\" without "
+                    + "a target first.");
+        }
+    }
+
     public Recovery In(Catalog catalog) => new(
         catalog.Choose(Label, Time).Label, catalog.Timeline,
         Time is { } time ? PointInTime.TextOf(time) : null, Point,
