@@ -52,7 +52,8 @@ public sealed class GenerationTests : ProgramTest
         await second.ExpectAsync(0, "this host was left behind", "before-stop");
         await second.CrashAsync();
         await second.ExpectAsync(3, "this host was left behind", "reinit");
-        await second.ExpectAsync(0, "Node 2 has joined", second.Join(again));
+        await second.ExpectAsync(0, "Node 2 has joined", second.Join(again)[..^2]);
+        Assert.Equal($"{second.RaftPort}", await second.SqlAsync("SHOW pgraft.port"));
         await third.AwaitHealthyAsync();
         Assert.Equal("1", await first.SqlAsync("SELECT sum(i) FROM t"));
         Assert.Matches("^0-[0-9a-f]{16}$", before);

@@ -28,12 +28,14 @@ internal sealed record LocalMember(
     /// <param name="address">This host's address.</param>
     /// <param name="port">PostgreSQL's port.</param>
     /// <param name="freedPort">The Raft port of a local member that is about to stop.</param>
+    /// <param name="formerPort">The Raft port that it had, which a firewall may rely on.</param>
     public static LocalMember Plan(
-        SetupOptions options, string address, int port, int? freedPort = null)
+        SetupOptions options, string address, int port, int? freedPort = null,
+        int? formerPort = null)
     {
         var own = Network.RequireOwn(address);
         int raftPort = Network.ChoosePort(
-            options.RaftPort, UsualRaftPort, "--raft-port",
+            options.RaftPort, formerPort ?? UsualRaftPort, "--raft-port",
             p => p != port && (p == freedPort || Network.CanBind(own, p)));
         return new(
             0, address, port, raftPort, options.Zone, options.AuthorityFile,

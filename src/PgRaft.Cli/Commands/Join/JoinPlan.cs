@@ -190,7 +190,9 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
             options.Port, usual, "--port",
             p => p == running
                 || (Network.CanBind(own, p) && Network.CanBind(IPAddress.Loopback, p)));
-        return LocalMember.Plan(options, address, port, running is null ? null : earlier?.RaftPort);
+        return LocalMember.Plan(
+            options with { Zone = options.Zone ?? earlier?.Zone }, address, port,
+            running is null ? null : earlier?.RaftPort, earlier?.RaftPort);
     }
 
     // Whether the running server is no longer needed by its cluster. After a restore it has been
