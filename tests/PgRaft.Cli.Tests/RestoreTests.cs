@@ -183,6 +183,14 @@ public sealed class RestoreTests : LivedInTest
         Assert.Equal("1 2", await RowsOfCopyAsync("--to", time));
 
         Assert.Empty(Directory.GetFiles(Repo, "*.history", SearchOption.AllDirectories));
+
+        // The command is ended when it prints that it checks its running copy.
+        await Command.TryRunAsync(
+            "env", sites[0].Variables[0], "sh", "-c",
+            "sh -c \"$0\" 2>&1 | { read -r pid; grep -q ^Check && kill $pid; cat; }",
+            $"echo $$; exec {Site.Program} backup verify -D {sites[0].Data}");
+        Assert.False(Directory.Exists($"{sites[0].Home}/verify"));
+        Assert.Equal("", await sites[0].SqlAsync("SELECT verify_failure FROM pgraft.backup_plan"));
     }
 
     // Here the configuration lies in the data directory, unlike that of the lived-in cluster.

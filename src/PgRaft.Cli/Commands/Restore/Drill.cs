@@ -1,8 +1,9 @@
 // pgraft restore --copy and pgraft backup verify. Both restore a backup as a single server that is
 // no member (RestoredCopy.cs), to read rows from it or to check it. Neither writes to the
 // repository.
-// Threading: one thread. Failure: CommandException. A copy that is not complete is removed, at once
-// or by the next run.
+// Threading: one thread, and the handler of a signal. Failure: CommandException. A copy that is not
+// complete is removed at once, or after SIGKILL by the next run.
+using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
@@ -14,6 +15,8 @@ namespace PgRaft.Cli.Commands;
 
 internal sealed class Drill(PgBackRest tool, Output output)
 {
+    private readonly Lock _removing = new();
+
     /// <summary>pgraft restore --copy.</summary>
     /// <param name="target">Where the copy is to be; that directory must be empty or missing. The
     /// copy is made beside it, and is then renamed.</param>
@@ -106,6 +109,9 @@ internal sealed class Drill(PgBackRest tool, Output output)
         };
         copy.Remove();
         DataCopy.RequireRoom(directory, catalog.Choose(recovery.Label, null).Bytes);
+        Terminal.Outlive();
+        using var interrupt = RemoveOn(PosixSignal.SIGINT, copy);
+        using var terminate = RemoveOn(PosixSignal.SIGTERM, copy);
         try
         {
             copy.Fetch(recovery);
@@ -115,7 +121,30 @@ internal sealed class Drill(PgBackRest tool, Output output)
         }
         finally
         {
-            copy.Remove();
+            lock (_removing)
+            {
+                copy.Remove();
+            }
         }
     }
+
+    // The handler keeps the lock until the process ends, so that the command does not record the
+    // end of its server as a failure of the backup.
+    private PosixSignalRegistration RemoveOn(PosixSignal signal, RestoredCopy copy) =>
+        PosixSignalRegistration.Create(signal, _ =>
+        {
+            _removing.Enter();
+            try
+            {
+                Owner.AsOwner(() =>
+                {
+                    copy.Remove();
+                    return true;
+                });
+            }
+            catch (Exception e) when (e is CommandException or IOException)
+            {
+                output.Step("Warning", $"the copy stays until the next run: {e.Message}");
+            }
+        });
 }
