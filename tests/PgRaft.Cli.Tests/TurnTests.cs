@@ -76,6 +76,7 @@ public sealed class TurnTests : ProgramTest
     private static async Task AssertWaysOutAsync(Site first, Site third, string[] join)
     {
         await third.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.23"]);
+        Assert.NotEqual("", await first.TrySqlAsync("SELECT pgraft.why_needed(2)"));
         await first.AwaitAsync(6, "silent since", "status");
         await third.CutAsync("setup.jsonCopying", ["reinit"]);
         await third.ExpectAsync(0, "The reinit is taken back", "undo");

@@ -16,6 +16,9 @@ namespace PgRaft.Server.Requests;
 internal sealed class DatabaseRequests(
     IRaftNode node, DatabaseLeader leader, Func<DatabaseMember?> member, LeaderRouter router)
 {
+    private const int NewReportsLimitMs = 1500;
+    private const int CheckMs = 20;
+
     private bool HasNoMajority => node.Status is { RemovedIndex: 0 } status
         && HealthRules.HasQuorum(WorkerState.Running, status, Stopwatch.GetTimestamp()) == false;
 
@@ -181,8 +184,19 @@ internal sealed class DatabaseRequests(
         return router.ExecuteAsync(context, response, async () =>
         {
             await node.ReadBarrierAsync(context.Token).ConfigureAwait(false);
-            string? reason = leader.Use((machine, cluster) =>
-                machine.WhyNeeded(cluster.State!, cluster, nodeId, DatabaseLeader.NowMs));
+            string? WhyNeeded(long sinceMs) => leader.Use((machine, cluster) =>
+                machine.WhyNeeded(cluster.State!, cluster, nodeId, DatabaseLeader.NowMs, sinceMs));
+
+            // A member that has just stopped still has a recent report, so a yes needs new ones.
+            long askedMs = DatabaseLeader.NowMs;
+            string? reason = WhyNeeded(long.MinValue);
+            bool mayPass = reason is null;
+            while (mayPass && (reason = WhyNeeded(askedMs)) is not null
+                && DatabaseLeader.NowMs - askedMs < NewReportsLimitMs)
+            {
+                await Task.Delay(CheckMs, context.Token).ConfigureAwait(false); // between checks
+            }
+
             response.Rows(1).Text(reason);
         });
     }

@@ -133,9 +133,12 @@ public sealed class LeaderState
     public DatabaseStatus GetStatus(FailoverState state, ClusterView cluster, long nowMs) =>
         Headline.Of(this, state, Observe(state, cluster, nowMs));
 
-    /// <summary>Why the cluster cannot do without a node now; null = it can.</summary>
-    public string? WhyNeeded(FailoverState state, ClusterView cluster, int nodeId, long nowMs) =>
-        cluster.Members.Contains(nodeId) ? _rejoins.WhyNeeded(state, cluster.Members, nodeId, nowMs)
+    /// <summary>Why the cluster cannot do without a node now; null = it can. Only members count
+    /// that have reported after <paramref name="sinceMs"/>.</summary>
+    public string? WhyNeeded(
+        FailoverState state, ClusterView cluster, int nodeId, long nowMs, long sinceMs) =>
+        cluster.Members.Contains(nodeId)
+            ? _rejoins.WhyNeeded(state, cluster.Members, nodeId, nowMs, sinceMs)
         : state.Replicas.Contains(nodeId) ? null
         : throw new PgraftException(
             StatusCode.BadArgument, $"node {nodeId} is neither a member nor a read replica", null,

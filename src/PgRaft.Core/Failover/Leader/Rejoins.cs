@@ -27,11 +27,12 @@ internal sealed class Rejoins(MemberReports reports)
     }
 
     /// <summary>Why the cluster needs a member now, in words; null = the others can do without
-    /// it.</summary>
+    /// it. Only those count that have reported after <paramref name="sinceMs"/>.</summary>
     public string? WhyNeeded(
-        FailoverState state, IReadOnlyList<int> members, int nodeId, long nowMs)
+        FailoverState state, IReadOnlyList<int> members, int nodeId, long nowMs,
+        long sinceMs = long.MinValue)
     {
-        int others = members.Count(id => id != nodeId
+        int others = members.Count(id => id != nodeId && reports[id]?.HeardMs > sinceMs
             && reports.Recent(state, id, nowMs) is { IsEnding: false }
             && (!_approvedMs.TryGetValue(id, out long atMs) || nowMs - atMs > StoppingMs));
         bool isAsking = reports.Recent(state, nodeId, nowMs) is { WantsToRejoin: true };

@@ -23,6 +23,22 @@ public sealed class SpareScenarios
     }
 
     [Fact]
+    public void A_member_that_has_just_stopped_does_not_let_another_be_spared()
+    {
+        var cluster = new SimulatedCluster(seed: 2);
+        cluster.MakeLeader(cluster[3]);
+        cluster.Until("it can be spared", () => WhyNeeded(cluster, 3) is null);
+
+        cluster[2].Kill();
+        cluster.Run(100);
+        long askedMs = cluster.Clock.NowMs;
+        cluster.Until("the others report", () => WhyNeeded(cluster, 2, askedMs) is null);
+
+        Assert.Null(WhyNeeded(cluster, 3));
+        Assert.NotNull(WhyNeeded(cluster, 3, askedMs));
+    }
+
+    [Fact]
     public void A_server_that_is_down_can_be_spared_and_the_last_standby_cannot()
     {
         var cluster = new SimulatedCluster(seed: 2, mode: SyncMode.Strict, standbys: 2);
@@ -92,9 +108,10 @@ public sealed class SpareScenarios
             Assert.Throws<PgraftException>(() => WhyNeeded(cluster, 9)).Code);
     }
 
-    private static string? WhyNeeded(SimulatedCluster cluster, int nodeId) =>
+    private static string? WhyNeeded(
+        SimulatedCluster cluster, int nodeId, long sinceMs = long.MinValue) =>
         cluster.Raft.Leader!.Machine!.WhyNeeded(
             cluster.State!,
             new ClusterView(cluster.State, cluster.Ids, DataVersions.Newest, cluster.Clock.NowMs),
-            nodeId, cluster.Clock.NowMs);
+            nodeId, cluster.Clock.NowMs, sinceMs);
 }
