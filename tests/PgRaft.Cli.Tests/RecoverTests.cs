@@ -105,10 +105,19 @@ public sealed class RecoverTests : ProgramTest
     {
         var (first, invitation) = await NewClusterAsync();
         var second = await JoinAsync(invitation);
-        await JoinAsync(invitation);
+        var third = await JoinAsync(invitation);
         await first.AwaitHealthyAsync();
         await first.ExpectAsync(3, "primary", "move", "--address", "127.0.0.21");
         await second.ExpectAsync(2, "not an address of", "move", "--address", "192.0.2.1");
+
+        // Another standby fails before the cluster has heard of the new address.
+        await second.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.22"]);
+        await third.CrashAsync();
+        await first.AwaitAsync(4, "No majority answers", "status");
+        await second.ExpectAsync(0, "Node 2 is at", "move", "--address", second.Address);
+        await third.PgCtlAsync("start");
+        await first.AwaitAsync(0, "Node 1 is the primary", "switchover", "--to", "1");
+        await first.AwaitHealthyAsync();
 
         await second.ExpectAsync(0, "Node 2 is at 127.0.0.22", "move", "--address", "127.0.0.22");
 

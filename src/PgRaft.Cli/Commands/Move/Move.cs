@@ -21,7 +21,11 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
     [
         new(Progress.Preparing, Stop, () => Control.Start()),
         new(Changing, Change),
-        new(Starting, Start),
+        new(Starting, Start)
+        {
+            Advice = () => "Run the same command again. If the others have no majority without "
+                + "this member, give it its old address with --address.",
+        },
     ];
 
     private ClusterAccess Cluster => new(Server, Output);
@@ -68,7 +72,7 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
         Membership.Launch = Server.Postmaster is null ? Membership.Launch : Launch.Of(Server);
         Control.RequireRights();
         Output.Confirm("This restarts the server. Continue?", Options.IsConfirmed);
-        Sparing.Require(Cluster, moved.NodeId, Output);
+        RequireSpared();
         bool hasChanged = Progress is { IsDone: false, Stage: not Progress.Preparing };
         if (hasChanged)
         {
@@ -81,12 +85,25 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
         return next;
     }
 
+    // The cluster may have lost its majority before it has heard of the new address. The way back
+    // to the old one then ends the outage, and must not wait for a leader.
+    private void RequireSpared()
+    {
+        using var any = Progress is { IsDone: false, Stage: not Progress.Preparing }
+            ? Cluster.Open()
+            : null;
+        if (any?.ReadHealth().Quorum != false)
+        {
+            Sparing.Require(Cluster, Membership.Member.NodeId, Output);
+        }
+    }
+
     // A server that runs after an interruption may have become the primary.
     private void Stop()
     {
         if (Server is { Postmaster: not null, IsStopping: false })
         {
-            Sparing.Require(Cluster, Membership.Member.NodeId, Output);
+            RequireSpared();
         }
 
         Control.Stop();
