@@ -31,7 +31,10 @@ public sealed class GenerationTests : ProgramTest
         await Task.WhenAll(first.PgCtlAsync("start"), second.PgCtlAsync("start"));
 
         await first.AwaitAsync(4, Recovered, "status");
-        Assert.DoesNotContain("keeps its cluster", (await first.TryRunAsync(["check"])).Output);
+        Assert.DoesNotContain("keeps its cluster", await first.ExpectAsync(4, "critical", "check"));
+        await first.ExpectAsync(3, "this host was left behind", "pause", "1m");
+        await first.ExpectAsync(4, "--replace brings it back", "status");
+        await first.ExpectAsync(0, "Would ask", "remove", "--here", "--check");
         await Poll.UntilAsync(
             "the survivor tells of them", () => third.TryRunAsync(["check"]),
             result => result.Output.Contains("this cluster was recovered without it"));

@@ -117,6 +117,8 @@ public sealed class RestoreTests : LivedInTest
         Assert.Equal(3, Directory.GetDirectories(
             Directory.GetDirectories($"{Sites[0].Data}/pg_tblspc").Single(), "pgraft.*").Length);
         Assert.Contains("read-only", await Sites[0].TrySqlAsync("INSERT INTO t VALUES (9)"));
+        await Sites[0].ExpectAsync(3, "this host was left behind", "token");
+        await Sites[0].ExpectAsync(4, "--replace brings it back", "status");
         foreach (var site in Sites.Except([primary]))
         {
             await site.ExpectAsync(0, "has joined", site.Join(invitation));

@@ -25,6 +25,9 @@ internal sealed record Answer(Session? Session, JsonObject? Database, string? Pr
 
     public GenerationId? Generation { get; init; }
 
+    /// <summary>Whether the server knows that it is no longer a member.</summary>
+    public bool IsRemoved { get; init; }
+
     public bool IsInformed =>
         !IsOfReplica && Database is not null && SummaryRow.Of(Database).State != "unknown";
 }
@@ -41,9 +44,16 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
 
     private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(50);
 
+    // Why this host was left behind, according to a newer generation and to its own.
+    private string? _othersWord;
+    private string? _ownWord;
+
     /// <summary>The servers to ask instead of the local one, on a host that is not a member
     /// yet.</summary>
     public Endpoint[]? Contacts { get; init; }
+
+    /// <summary>The generation that the contacts must have, if any.</summary>
+    public GenerationId? Expected { get; init; }
 
     /// <summary>It is null if the cluster was set up by hand.</summary>
     public ReplicationLogin? Login { get; init; } =
@@ -55,9 +65,9 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     /// asked, or null if there was none.</summary>
     public Activity? Activity { get; private set; }
 
-    /// <summary>Whether the best answer of the last question came from a generation that has
-    /// replaced this host's.</summary>
-    public bool IsLeftBehind { get; private set; }
+    /// <summary>Whether the last question has shown that the cluster continues without this host.
+    /// </summary>
+    public bool IsLeftBehind => (_othersWord ?? _ownWord) is not null;
 
     /// <summary>Whether such an answer is accepted, by a command that only changes this host.
     /// </summary>
@@ -93,8 +103,9 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
                 TaskCreationOptions.LongRunning)),
         ];
         var own = pending is [] || Contacts is not null
-            ? null
+            ? Expected
             : answers[0].Generation ?? GenerationId.InServerList(ServerList);
+        bool isRemoved = answers is [{ IsRemoved: true }];
         while (pending.Count > 0 && !answers.Any(a => a.IsInformed))
         {
             int done = Task.WaitAny([.. pending]);
@@ -105,25 +116,36 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         pending.ForEach(late => late.ContinueWith(task => task.Result.Session?.Dispose()));
         answers = [.. answers.OrderBy(a => !a.IsInformed).ThenBy(a => a.Session is null)];
         answers[1..].ForEach(other => other.Session?.Dispose());
-        IsLeftBehind = own is not null && answers[0].Generation is { } theirs && theirs != own
-            && !IsReplicaOf(answers[0].Session!);
+        var best = answers[0];
+        _othersWord = own is not null && best.Generation is { } theirs && theirs != own
+            && (Contacts is not null || !IsReplicaOf(best.Session!))
+            ? $"the cluster has begun again at {best.Session!.Server}"
+            : null;
+
+        // After a restore the new generation has another password, and does not answer this host.
+        _ownWord = Contacts is not null || Login is null || best.Database is null ? null
+            : SummaryRow.Of(best.Database) is { ReasonCode: ReasonCodes.LeftBehind } old
+                ? old.Reason
+            : isRemoved && !best.IsInformed ? "it was removed, and no member answers it"
+            : null;
         return answers;
     }
 
-    public Session Open()
+    /// <param name="isDiagnosis">A host that was left behind may still look at its own side.
+    /// </param>
+    public Session Open(bool isDiagnosis = false)
     {
         var answers = Ask();
         var session = answers[0].Session ?? throw new CommandException(
             ExitCode.Unavailable, "no member of a cluster answers",
             detail: string.Join('\n', answers.Select(a => a.Problem)));
-        if (IsLeftBehind && !MayBeLeftBehind)
+        if ((_othersWord ?? (isDiagnosis ? null : _ownWord)) is { } why && !MayBeLeftBehind)
         {
             session.Dispose();
             throw new CommandException(
-                ExitCode.Refused,
-                $"this host was left behind: the cluster has begun again at {session.Server}",
-                "Run this on a host of that cluster. \"pgraft join\" with --replace brings this "
-                    + "host back, and \"pgraft remove --here\" cleans it up.");
+                ExitCode.Refused, $"this host was left behind: {why}",
+                "Run this on a host of that cluster. \"pgraft status\" says how this host comes "
+                    + "back, and \"pgraft remove --here\" cleans it up.");
         }
 
         session.Seconds = Session.Patient;
@@ -194,6 +216,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
             return new(session, session.Row(DatabaseQuery), null)
             {
                 Generation = GenerationId.Ask(session),
+                IsRemoved = session.ReadHealth().Worker == "REMOVED",
                 IsOfReplica = session.IsTrue(
                     "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0"),
             };

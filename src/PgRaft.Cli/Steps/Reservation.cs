@@ -186,7 +186,11 @@ internal sealed class Reservation(Holder holder, LocalServer server, Output outp
         var own = new ClusterAccess(Server, output);
         if (own.Login is not null && own.SavedServers() is { Count: > 0 } servers)
         {
-            _others = new(Server, output) { Contacts = [.. servers.Values] };
+            _others = new(Server, output)
+            {
+                Contacts = [.. servers.Values],
+                Expected = GenerationId.InServerList(own.ServerList),
+            };
         }
 
         return Joined ?? (own.Login is null ? _others : null) ?? own;

@@ -46,6 +46,8 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
         using var primary = earlier is null ? null : OpenIfPrimary();
         if (primary is not null)
         {
+            // This refuses on the primary of an old majority.
+            new ClusterAccess(server, output).Open().Dispose();
             ArchiveAll(primary, place, wish, earlier!.Progress.Verb == Restore.Verb);
         }
 

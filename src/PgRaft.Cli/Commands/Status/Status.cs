@@ -53,13 +53,10 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         (status["members"], status["poolers"]) = (new JsonArray(), new JsonArray());
         (status["generation"], status["living_primary"]) = (answers[0].Generation?.Text, null);
         using var session = answers[0].Session;
-        bool isRemoved = false;
         try
         {
             if (session is not null)
             {
-                isRemoved = !answers[0].IsInformed && session.ReadHealth().Worker == "REMOVED";
-
                 // Without a leader, the views would wait for an election, so the timeout is short.
                 session.Execute(
                     $"SET pgraft.request_timeout = {(answers[0].IsInformed ? 1000 : 100)}");
@@ -84,7 +81,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         }
 
         status["activity"] = cluster.Activity?.Text;
-        AddOwnState(status, answers[0].IsInformed, isRemoved);
+        AddOwnState(status, answers[0].IsInformed, answers[0].IsRemoved);
         status["problems"] = new JsonArray([.. problems.Select(p => JsonValue.Create(p))]);
         return status;
     }
@@ -97,7 +94,10 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         {
             var journal = Journal.Read(cluster.Server);
             status["unfinished"] = FindUnfinished(isRemoved);
-            status["is_outside"] = cluster.IsLeftBehind
+
+            // A standby that an upgrade has removed is its way back, and must not be replaced.
+            status["is_outside"] = (cluster.IsLeftBehind
+                    && !(isRemoved && HostTrial.FindBeginning(cluster.Server) is not null))
                 || (isInformed && IsOutside(status["members"]!.AsArray(), journal));
             status["unfinished"] ??= isInformed && AwaitsPromotion(status, journal)
                 ? "This server is the only member, and is not promoted. If \"pgraft recover\" was "

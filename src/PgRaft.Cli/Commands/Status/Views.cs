@@ -89,7 +89,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
 
     public ExitCode History()
     {
-        using var session = cluster.Open();
+        using var session = cluster.Open(isDiagnosis: true);
         var changes = session.Rows("""
             SELECT number, at, kind, epoch, from_node, to_node, cause, ordered_by, from_lsn, to_lsn,
                 extract(epoch FROM pause)::float8 AS pause_seconds
@@ -134,7 +134,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
     {
         try
         {
-            return cluster.Open();
+            return cluster.Open(isDiagnosis: true);
         }
         catch (CommandException e) when ((string?)finding?["severity"] == "critical")
         {
