@@ -17,6 +17,7 @@ public sealed class GenerationTests : ProgramTest
         await first.AwaitHealthyAsync();
         string before = await first.SqlAsync(Generation);
         await third.PgCtlAsync("stop");
+        await third.ExpectAsync(4, "Start it", "recover");
         await first.SqlAsync("INSERT INTO t VALUES (2)");
         await first.CrashAsync();
         await second.CrashAsync();
@@ -35,6 +36,7 @@ public sealed class GenerationTests : ProgramTest
         await first.ExpectAsync(3, "this host was left behind", "pause", "1m");
         await first.ExpectAsync(4, "--replace brings it back", "status");
         await first.ExpectAsync(0, "Would ask", "remove", "--here", "--check");
+        await first.AwaitAsync(3, "this host was left behind", "recover", "--check");
         await Poll.UntilAsync(
             "the survivor tells of them", () => third.TryRunAsync(["check"]),
             result => result.Output.Contains("this cluster was recovered without it"));

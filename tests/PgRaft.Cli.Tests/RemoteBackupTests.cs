@@ -17,6 +17,7 @@ public sealed class RemoteBackupTests : BackupTest
         await primary.SqlAsync($"""
             CREATE PUBLICATION everything FOR ALL TABLES;
             CREATE ROLE analyst LOGIN IN ROLE pg_read_all_data, pg_write_all_data;
+            CREATE ROLE watcher LOGIN IN ROLE pg_monitor;
             CREATE ROLE keeper LOGIN IN ROLE pgraft_admin;
             CREATE FUNCTION lost() RETURNS integer LANGUAGE sql AS 'SELECT 1';
             UPDATE pg_proc SET probin = '$libdir/lost' WHERE proname = 'lost';
@@ -43,6 +44,7 @@ public sealed class RemoteBackupTests : BackupTest
 
         await standby.ExpectAsync(
             0, "Restorable from", "backup", "setup", "--repo", Repo, "--repo-options", options);
+        await AssertRotationIsNamedAsync(primary, standby);
         await standby.ExpectAsync(0, "I is complete", "backup");
         await standby.AwaitAsync(0, "\"pgraft backup\" on node 2 has finished", "history");
         using (File.Open($"{primary.Home}/pgbackrest/backup.lock", FileMode.Open))
@@ -89,6 +91,24 @@ public sealed class RemoteBackupTests : BackupTest
         string finding = Assert.Single(
             File.ReadAllLines($"{primary.Home}/raft/inspection"), line => line.Contains("librar"));
         Assert.Contains("lacks the library $libdir/lost", finding);
+    }
+
+    // The backup waits for its checkpoint, in a session of the members' role.
+    private static async Task AssertRotationIsNamedAsync(Site primary, Site standby)
+    {
+        await standby.CutAsync("secrets.json", ["rotate"]);
+        await standby.ExpectAsync(3, "\"pgraft rotate\" cannot be taken back", "undo");
+        int frozen = await ServerProcesses.ChildOfAsync(int.Parse(primary.Pid, null), "checkpoint");
+        ServerProcesses.Freeze(frozen);
+        var backup = primary.TryRunAsync(["backup"]);
+        await Poll.UntilAsync(
+            "the backup has begun",
+            () => AskAsync(primary, "watcher", "SELECT wait_event FROM pg_stat_activity"),
+            waits => waits.Contains("CheckpointStart"), TimeSpan.FromSeconds(120));
+        Assert.Matches("pgraft backup +1 ", (await standby.TryRunAsync(["status"])).Output);
+        await standby.ExpectAsync(0, "The rotation has finished", "rotate");
+        await Command.RunAsync("sh", "-c", $"kill -CONT {frozen}");
+        Assert.Contains("\"pgraft rotate\" has ended the backup's login", (await backup).Output);
     }
 
     private static async Task AssertKeysAreHiddenAsync(Site primary)

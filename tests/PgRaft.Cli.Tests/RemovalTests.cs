@@ -15,6 +15,11 @@ public sealed class RemovalTests : LivedInTest
         await witness.ExpectAsync(0, "has joined", join);
         await first.ExpectAsync(2, "NODE or --here", "remove");
         await first.ExpectAsync(3, "primary", "remove", "--here");
+        await first.ExpectAsync(3, "is the primary", "remove", "--here", "--check");
+        await first.ExpectAsync(3, "is the primary", "remove", "1", "--check");
+        await first.ExpectAsync(3, "is the primary", "remove", "1");
+        Assert.DoesNotContain("pgraft remove", await first.ExpectAsync(0, "", "history"));
+        await first.ExpectAsync(3, "no command is unfinished", "undo");
         await witness.ExpectAsync(3, "pgraft remove 3", "remove", "--here");
         await first.AwaitHealthyAsync();
 

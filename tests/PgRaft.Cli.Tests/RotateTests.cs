@@ -21,6 +21,7 @@ public sealed class RotateTests : BackupTest
         await sites[0].ExpectAsync(0, "", "remove", "4");
         await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
         await removed.ExpectAsync(3, "must not learn the new secrets", "rotate");
+        await removed.AwaitAsync(3, "it was removed from its cluster", "recover", "--check");
         await sites[0].AwaitHealthyAsync();
         var (login, token) = (LoginOf(removed), JoinToken.Parse($"{invitation["token"]}"));
         using var session = login.Open(ServerOf(sites[0]), Session.Patient);

@@ -69,6 +69,21 @@ internal sealed class Turn(OperationKind kind, LocalServer server, Output output
         TakeReservation(isRequired: _hasBegun);
     }
 
+    /// <summary>Makes the first change, which the cluster may still refuse. Nothing has happened
+    /// then, so the history does not get it.</summary>
+    public void Attempt(Action first)
+    {
+        try
+        {
+            first();
+        }
+        catch (CommandException e) when (e.Code is ExitCode.Refused or ExitCode.Usage)
+        {
+            _hasBegun = false;
+            throw;
+        }
+    }
+
     /// <summary>Frees the cluster for others, when an upgrade has begun its generation.</summary>
     /// <param name="next">This host's server in that generation.</param>
     public void Finish(LocalServer next)

@@ -6,10 +6,12 @@
 // Threading: one thread. Failure: CommandException.
 using System.Diagnostics;
 using System.Text.Json.Nodes;
+using Npgsql;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Cli.Steps;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
 
@@ -20,7 +22,9 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
     private const string Position = """
         SELECT current_setting('pgraft.node_id')::integer AS node_id,
             NOT pg_is_in_recovery() AS is_primary,
-            is_replica, NOT is_replica AND (SELECT quorum FROM pgraft.health) AS has_majority,
+            is_replica,
+            NOT is_replica AND (SELECT quorum FROM pgraft.health) IS TRUE AS has_majority,
+            NOT is_replica AND (SELECT worker = 'REMOVED' FROM pgraft.health) IS TRUE AS is_removed,
             (SELECT max(('x' || left(name, 8))::bit(32)::bigint) FROM pg_ls_waldir()
                 WHERE name ~ '^[0-9A-F]{24}$') AS timeline,
             CASE WHEN pg_is_in_recovery()
@@ -30,6 +34,9 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
             pg_last_xact_replay_timestamp() AS last_commit_at
         FROM (SELECT current_setting('pgraft.replica_of') <> '' AS is_replica) kind
         """;
+
+    private const string JoinAgain =
+        "Get a token on a host of the cluster, and run \"pgraft join\" with --replace here.";
 
     private const string HasMajority = "(SELECT quorum FROM pgraft.health)";
     private const string IsAlone = "(SELECT count(*) = 1 FROM pgraft.nodes)";
@@ -49,9 +56,10 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         var others = journal.Progress.IsDone ? [] : journal.Progress.OldServers ?? [];
         if (journal.Progress is not { Verb: Promotion.Verb, IsDone: false })
         {
-            using var local = Session.OpenLocal(cluster.Server, Session.Patient);
+            using var local = OpenOwn();
             AwaitVerdict(local, membership.Member);
             own = PositionOf(local);
+            RequireNotLeftBehind(local, own);
             if (membership.Member.IsReplica)
             {
                 var state = Promotion.RequireState(cluster.Server);
@@ -104,6 +112,25 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
     private static (long, ulong, bool) Rank(JsonObject server) => (
         (long?)server["timeline"] ?? 0, Wal.ParseLsn((string?)server["lsn"] ?? "") ?? 0,
         !(bool)server["is_replica"]!);
+
+    private static void RequireNotLeftBehind(Session local, JsonObject own)
+    {
+        string? reason = (bool)own["is_removed"]! ? "it was removed from its cluster"
+            : (bool)own["has_majority"]!
+                && local.ReadDatabase() is { ReasonCode: ReasonCodes.LeftBehind } row ? row.Reason
+            : null;
+        if (reason is not null)
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"this host was left behind: {reason}", JoinAgain);
+        }
+    }
+
+    private Session OpenOwn() => cluster.Server.Postmaster is not null
+        ? Session.OpenLocal(cluster.Server, Session.Patient)
+        : throw new CommandException(
+            ExitCode.Unavailable, $"no server runs in {cluster.Server.Data}",
+            "Start it, and run this command again.");
 
     private void LeaveOthers(string name)
     {
@@ -174,7 +201,10 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
                 throw new CommandException(
                     ExitCode.Refused,
                     $"node {id} has later commits or a later state than this server",
-                    $"Run \"pgraft recover\" on {address.Host}.");
+                    (bool)other["is_removed"]!
+                        ? "It was removed, so the cluster may run elsewhere. If it does not, stop "
+                            + "that server to give those commits up."
+                        : $"Run \"pgraft recover\" on {address.Host}.");
             }
         }
 
@@ -252,6 +282,10 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
             }
 
             return position;
+        }
+        catch (CommandException e) when (e.SqlState == PostgresErrorCodes.InvalidPassword)
+        {
+            throw e.With(e.Code, $"The cluster has probably begun again at {server}. {JoinAgain}");
         }
         catch (CommandException e) when (position is null
             && e.Code is ExitCode.Unavailable or ExitCode.Unfinished)

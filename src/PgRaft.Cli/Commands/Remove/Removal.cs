@@ -29,7 +29,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
             "For one that was set up by hand, see \"Remove pgraft\" in by-hand.md.");
         if (journal.Progress.Verb != Verb)
         {
-            journal = Begin(journal, options, output);
+            turn.Attempt(() => journal = Begin(journal, options, output));
         }
 
         output.EndRehearsal();
@@ -45,6 +45,19 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         return ExitCode.Done;
     }
 
+    /// <summary>A rehearsal does not ask the leader, which keeps a primary that has a standby.
+    /// </summary>
+    public static void Rehearse(Session session, int nodeId, Output output)
+    {
+        if (output.IsRehearsal && Sparing.RoleOf(session, nodeId) == "primary"
+            && session.ReadMembers().Any(member => member.Role == "standby"))
+        {
+            throw new CommandException(
+                ExitCode.Refused, $"node {nodeId} is the primary",
+                "Run \"pgraft switchover\" first.");
+        }
+    }
+
     // Every refusal happens here, before the journal is changed, so that the membership stays as it
     // was.
     private static Journal Begin(Journal done, SetupOptions options, Output output)
@@ -54,15 +67,22 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         new ServerControl(server, Installation.Find(server, done.Membership.Major), launch)
             .RequireRights();
         var cluster = new ClusterAccess(server, output) { MayBeLeftBehind = true };
-        using var primary = cluster.OpenPrimary();
-        bool isListed = !cluster.IsLeftBehind && Admission.HasJoined(primary, done);
-        bool isLast = isListed && primary.IsTrue("(SELECT count(*) = 1 FROM pgraft.cluster)");
+        cluster.Open().Dispose();
+        using var primary = cluster.IsLeftBehind ? null : cluster.OpenPrimary();
+        bool isListed =
+            primary is not null && !cluster.IsLeftBehind && Admission.HasJoined(primary, done);
+        bool isLast = isListed && primary!.IsTrue("(SELECT count(*) = 1 FROM pgraft.cluster)");
         if (isLast && PgBackRest.IsIn(Files.Read(server.AutoConf)))
         {
             throw new CommandException(
                 ExitCode.Refused,
                 "this server archives with a configuration that the removal would delete",
                 "Its WAL would then fill the disk. Run \"pgraft backup end\" first.");
+        }
+
+        if (!isLast && isListed)
+        {
+            Rehearse(primary!, member.NodeId, output);
         }
 
         output.Confirm(
@@ -72,7 +92,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
             options.IsConfirmed);
         if (isListed && !isLast)
         {
-            primary.Execute("SET pgraft.request_timeout = '30s'");
+            primary!.Execute("SET pgraft.request_timeout = '30s'");
             Sparing.Remove(primary, member.NodeId, output);
             output.Step("Cluster", $"node {member.NodeId} is no longer a member");
         }

@@ -44,6 +44,7 @@ internal static class RunningOperations
         ];
 
     private static string StateOf(JsonNode operation) => (string?)operation["state"] == "silent"
-        ? $"silent since {TextTable.Time(operation["heard_at"])}; see the status on its host"
+        ? $"silent since {TextTable.Time(operation["heard_at"])}; "
+            + "if its work is not done, run it again on its host"
         : $"{operation["state"]}";
 }

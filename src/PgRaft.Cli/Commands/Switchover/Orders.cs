@@ -85,9 +85,10 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         int id = NodeIdOf(session, node);
         using var turn = (OperationTable.NodeRemoval with { Name = $"remove {id}" })
             .Begin(cluster.Server, output);
+        Removal.Rehearse(session, id, output);
         TellOfLeader();
         output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
-        Sparing.Remove(session, id, output);
+        turn.Attempt(() => Sparing.Remove(session, id, output));
         return Done(
             "removed", id,
             $"Node {id} is removed. Take it out of connection strings. If its host still exists, "
@@ -101,7 +102,7 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         output.Confirm($"Remove {name} from the cluster?", isConfirmed);
         using var primary = cluster.OpenPrimary();
         primary.AllowWrites();
-        primary.Value("pgraft.remove_pooler($1)", name);
+        turn.Attempt(() => primary.Value("pgraft.remove_pooler($1)", name));
         return Done(
             "removed", name,
             $"{name} is removed, and stops following the primary. Run \"pgraft remove --here\" on "

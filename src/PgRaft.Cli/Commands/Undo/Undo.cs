@@ -12,7 +12,20 @@ internal static class Undo
     public static ExitCode Run(SetupOptions options, LocalServer server, Output output)
     {
         using var turn = OperationTable.Undoing.Begin(server, output, options);
-        var journal = Unfinished.On(server).FirstOrDefault()?.Journal ?? Journal.Read(server);
+        var begun = Unfinished.On(server).FirstOrDefault();
+        var journal = begun?.Journal ?? Journal.Read(server);
+        if (journal is { Progress.IsDone: true })
+        {
+            throw begun is null
+                ? new CommandException(
+                    ExitCode.Refused,
+                    $"no command is unfinished here; {journal.IsTooLate().Message}",
+                    "A command that has finished cannot be taken back.")
+                : new CommandException(
+                    ExitCode.Refused, $"\"{begun.Command}\" cannot be taken back",
+                    "Run it again to finish.");
+        }
+
         if (journal is not null)
         {
             var runner = new Runner(OperationTable.Of(journal, options, output));
