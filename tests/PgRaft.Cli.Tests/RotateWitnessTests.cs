@@ -11,7 +11,8 @@ public sealed class RotateWitnessTests : LivedInTest
     {
         var primary = await StartLivedInAsync(2);
         var (standby, witness) = (Sites[0], await NewSiteAsync());
-        await primary.SqlAsync("SELECT pgraft_configure_failover('strict', failover_after => '5 s')");
+        await primary.SqlAsync(
+            "SELECT pgraft_configure_failover('strict', failover_after => '5 s')");
         await witness.ExpectAsync(0, "has joined", [.. witness.Join(Invitation), "--witness"]);
         string[] join = $"{Invitation["command"]}".Split(' ');
         await witness.ExpectAsync(3, "no rotation waits", ["rotate", .. join[2..]]);

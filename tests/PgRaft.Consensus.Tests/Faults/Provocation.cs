@@ -30,7 +30,7 @@ internal sealed class Provocation(FaultPlan plan, FaultyNetwork network)
 
     // Once something was committed that nobody may have on the medium. The loss shows only in the
     // next leader's log, so the fault includes its election, however little of the run is left.
-    private async Task<string> AllLosePowerAsync(List<RunMember> members)
+    private static async Task<string> AllLosePowerAsync(List<RunMember> members)
     {
         await UntilAsync(() => members.Exists(Leads), Election);
         long committed = members.Max(CommitIndex);

@@ -44,8 +44,8 @@ internal sealed class RestoreRehearsal(
             throw new CommandException(
                 ExitCode.Refused, $"pgraft could not log in after the restore: {e.Message}",
                 "The login rules must be valid, and admit this superuser: by the method peer, or "
-                    + "with the password that it had at the target. Give that in PGPASSWORD, and if "
-                    + "the cluster runs, set it there again with ALTER ROLE.",
+                    + "with the password that it had at the target. Give that in PGPASSWORD, and "
+                    + "if the cluster runs, set it there again with ALTER ROLE.",
                 e.Detail);
         }
     }
