@@ -213,10 +213,12 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         try
         {
             session = open();
-            return new(session, session.Row(DatabaseQuery), null)
+            var database = session.Row(DatabaseQuery);
+            return new(session, database, null)
             {
                 Generation = GenerationId.Ask(session),
-                IsRemoved = session.ReadHealth().Worker == "REMOVED",
+                IsRemoved = SummaryRow.Of(database).State == "unknown"
+                    && session.ReadHealth().Worker == "REMOVED",
                 IsOfReplica = session.IsTrue(
                     "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0"),
             };

@@ -85,6 +85,11 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
             Rehearse(primary!, member.NodeId, output);
         }
 
+        if (cluster.IsLeftBehind)
+        {
+            output.Step("Plan", "this host was left behind, so no other host is changed");
+        }
+
         output.Confirm(
             isLast
                 ? "This is the last member. Restart it without pgraft?"
