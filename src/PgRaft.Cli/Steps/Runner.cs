@@ -129,7 +129,8 @@ internal sealed class Runner(Operation operation)
 
             return failure.With(
                 ExitCode.Unfinished,
-                Again + (IsUndoCertain ? ", or \"pgraft undo\" to take it back." : "."));
+                step.Advice?.Invoke()
+                    ?? Again + (IsUndoCertain ? ", or \"pgraft undo\" to take it back." : "."));
         });
     }
 }

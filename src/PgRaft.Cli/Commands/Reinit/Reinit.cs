@@ -113,7 +113,7 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
                 Verb = Verb,
                 WasRunning = isRunning,
                 Old = old,
-                Moved = moved is null ? null : membership.Member,
+                Moved = moved == membership.Member ? moved : null,
             },
         };
         journal.Save();
