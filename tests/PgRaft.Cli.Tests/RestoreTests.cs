@@ -187,10 +187,12 @@ public sealed class RestoreTests : LivedInTest
         Assert.Empty(Directory.GetFiles(Repo, "*.history", SearchOption.AllDirectories));
 
         // The command is ended when it prints that it checks its running copy.
-        await Command.TryRunAsync(
+        var ended = await Command.TryRunAsync(
             "env", sites[0].Variables[0], "sh", "-c",
-            "sh -c \"$0\" 2>&1 | { read -r pid; grep -q ^Check && kill $pid; cat; }",
+            "sh -c \"$0\" 2>&1 | { read -r pid; grep -q ^Check && kill $pid && echo ended; cat; }",
             $"echo $$; exec {Site.Program} backup verify -D {sites[0].Data}");
+        Assert.StartsWith("ended", ended.Output);
+        Assert.DoesNotContain("The backups restore", ended.Output);
         Assert.False(Directory.Exists($"{sites[0].Home}/verify"));
         Assert.Equal("", await sites[0].SqlAsync("SELECT verify_failure FROM pgraft.backup_plan"));
     }

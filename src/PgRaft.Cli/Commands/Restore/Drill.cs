@@ -15,6 +15,8 @@ namespace PgRaft.Cli.Commands;
 
 internal sealed class Drill(PgBackRest tool, Output output)
 {
+    private const int Terminate = 15;
+
     private readonly Lock _removing = new();
 
     /// <summary>pgraft restore --copy.</summary>
@@ -36,6 +38,7 @@ internal sealed class Drill(PgBackRest tool, Output output)
         var (result, installation) = Restore(partial, null, wish, copy =>
         {
             copy.Detach();
+            using var whole = _removing.EnterScope();
             Files.Delete(target.Data);
             Files.Rename(partial, target.Data);
         });
@@ -138,6 +141,7 @@ internal sealed class Drill(PgBackRest tool, Output output)
             {
                 Owner.AsOwner(() =>
                 {
+                    EndChildren();
                     copy.Remove();
                     return true;
                 });
@@ -147,4 +151,18 @@ internal sealed class Drill(PgBackRest tool, Output output)
                 output.Step("Warning", $"the copy stays until the next run: {e.Message}");
             }
         });
+
+    // pg_ctl is left to finish, so that the server which it starts can be found and stopped.
+    private void EndChildren()
+    {
+        int[] children = [.. Processes.ChildrenOf(Environment.ProcessId)];
+        foreach (int pid in children.Where(pid => !Processes.TitleOf(pid).Contains("/pg_ctl ")))
+        {
+            _ = Libc.kill(pid, Terminate);
+        }
+
+        Wait.For(output, Wait.Settling, () => children.Any(pid => Processes.StartOf(pid) != null)
+            ? "a program still works on the copy"
+            : null);
+    }
 }
