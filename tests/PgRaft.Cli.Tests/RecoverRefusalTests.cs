@@ -36,6 +36,9 @@ public sealed class RecoverRefusalTests : PoolerTest
         File.WriteAllText($"{replica.Home}/raft/servers", servers);
 
         await first.CrashAsync();
+        File.Move($"{replica.Home}/state", $"{replica.Root}/state");
+        await replica.ExpectAsync(3, "has no copy of the cluster's state", "recover");
+        File.Move($"{replica.Root}/state", $"{replica.Home}/state");
         await replica.CutAsync("setup.jsonFounding", ["recover"]);
         await first.PgCtlAsync("start");
         await Poll.UntilAsync(

@@ -29,6 +29,10 @@ public sealed class RestoreRefusalTests : LivedInTest
         await other.JsonAsync(other.Init);
         await other.CrashAsync();
         await other.ExpectAsync(3, "belongs to another database", "restore", "--repo", Repo);
+
+        // A member that has lost its data would take a copy there for its own.
+        Directory.Move(other.Data, $"{other.Root}/lost");
+        await other.ExpectAsync(3, "is in use", "restore", "--copy", "--repo", Repo);
     }
 
     [Fact]

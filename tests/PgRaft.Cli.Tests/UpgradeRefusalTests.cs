@@ -10,56 +10,104 @@ namespace PgRaft.Cli.Tests;
 [Trait("Category", "slow")]
 public sealed class UpgradeRefusalTests : ProgramTest
 {
-    private readonly List<string> _missed = [];
+    private const string Rival = "would be a second primary";
+    private const string StillMember = "a member of a cluster that runs";
+
     private Site _site = null!;
     private Membership _member = null!;
     private UpgradeProgress _plan = null!;
 
+    private LocalServer Server => new(_site.Data, _site.Config);
+
     [Fact]
-    public async Task An_upgrade_refuses_what_would_lose_data_or_make_a_second_primary()
+    public async Task An_upgrade_gives_up_no_data_that_is_still_needed()
     {
-        (_site, _) = await NewClusterAsync();
-        var (other, invitation) = await NewClusterAsync(null, "--name", "other");
-        _member = Journal.Read(new LocalServer(_site.Data, _site.Config))!.Membership;
+        string[] follow = NewMajor.Follow(await StartAsync());
+        await RefusesAsync("there would be no way back", "upgrade", "--to", "99");
+        await RefusesAsync("keeps no way back", "upgrade", "--back");
+        await WriteAsync($"{_site.Home}/upgrade/state", "");
+        await RefusesAsync(StillMember, "upgrade", "--back");
+
+        await BeforeFollowingAsync(follow);
+        await AfterAnUpgradeAsync();
+        await InTheNewPlaceAsync();
+        await BeforeTheDeletionAsync();
+    }
+
+    [Fact]
+    public async Task An_upgrade_or_a_restore_that_was_cut_makes_no_second_primary()
+    {
+        await StartAsync();
+        await _site.CrashAsync();
+        var (other, _) = await NewClusterAsync(null, "--name", "other");
+        _plan = new(
+            _plan.Task, _plan.Old, _plan.New, _plan.Transfer,
+            [_member.Member with { NodeId = 2, Port = other.Port }]);
+        string[] upgrade = ["upgrade", "--to", $"{_member.Major}"];
+        await WriteAsync($"{_site.Home}/upgrade/state", "");
+        await WriteAsync($"{_site.Home}/upgrade/servers", $"2 {other.Address}:{other.Port}\n");
+        await WriteAsync($"{_plan.Old.Aside}/{NewData.DisabledControl}", "");
+
+        await LeaveAsync(_plan);
+        await RefusesAsync("the upgraded cluster still runs", "upgrade", "--back");
+        Assert.True(UpgradeOperation.Read(Server)!.Progress.IsDone, "the way back has begun");
+        await LeaveAsync(_plan with { Task = UpgradeTask.Back }, Progress.Preparing);
+        await RefusesAsync("the upgraded cluster still runs", "upgrade", "--back");
+        await LeaveAsync(_plan, "Founding");
+        await RefusesAsync(Rival, upgrade);
+        await RefusesAsync("without this host's upgrade", "status");
+        await LeaveAsync(_plan with { Task = UpgradeTask.Back }, "Inviting");
+        await RefusesAsync(Rival, "upgrade", "--back");
+        await LeaveAsync(_plan, "Upgrading");
+        await RefusesAsync(Rival, "undo");
+
+        // A standby that was recovered is a primary that still takes the old password.
+        await WriteAsync(
+            $"{_site.Home}/upgrade/member/pgpass", File.ReadAllText($"{other.Home}/pgpass"));
+        await LeaveAsync(_plan, "Founding");
+        await RefusesAsync(Rival, upgrade);
+        await LeaveAsync(_plan);
+        await RefusesAsync("the upgraded cluster still runs", "upgrade", "--back");
+
+        await LeaveRestoreAsync(new() { [2] = new(other.Address, other.Port) }, []);
+        await RefusesAsync(Rival, "restore");
+        await LeaveRestoreAsync([], [new("localhost", other.Port)]);
+        await RefusesAsync("members of that cluster still run", "restore");
+    }
+
+    private async Task<JsonNode> StartAsync()
+    {
+        (_site, var invitation) = await NewClusterAsync();
+        _member = Journal.Read(Server)!.Membership;
         var now = new Side(
             _member.Major, TestRun.BinDirectory, _site.Data, _site.Config, null,
             $"{_site.Data}.old.1");
         _plan = new(
-            UpgradeTask.Upgrade, now with { Major = now.Major - 1 }, now, Transfer.Copy,
-            [_member.Member with { NodeId = 2, Port = other.Port }]);
-
-        await BeforeAnUpgradeAsync(invitation);
-        await AfterAnUpgradeAsync(other);
-        await LeaveAsync(_plan, "Founding");
-        await RefusesAsync("without this host's upgrade", "status");
-        await RefusesAsync("would be a second primary", "upgrade", "--to", $"{now.Major}");
-        await LeaveAsync(_plan with { Task = UpgradeTask.Back }, "Inviting");
-        await RefusesAsync("would be a second primary", "upgrade", "--back");
-        await LeaveAsync(_plan, "Upgrading");
-        await RefusesAsync("would be a second primary", "undo");
-        await AfterACutRestoreAsync(other);
-        Assert.True(_missed is [], string.Join('\n', _missed));
-
-        // The data of a host that has left its cluster can be cleaned up.
-        await LeaveAsync(_plan);
-        File.Delete($"{_site.Home}/setup.json");
-        await _site.ExpectAsync(3, "has not joined", "upgrade", "--finish");
-        Finish.NoteRemoval(new(_site.Data, _site.Config), _member);
-        await Command.GiveToServerUserAsync(_site.Home);
-        await _site.ExpectAsync(0, "is deleted", "upgrade", "--finish");
-        Assert.Empty(_site.OldData);
+            UpgradeTask.Upgrade, now with { Major = now.Major - 1 }, now, Transfer.Copy, []);
+        return invitation;
     }
 
-    private async Task BeforeAnUpgradeAsync(JsonNode foreign)
+    // The token is that of this very server, whose journal says that it is another one.
+    private async Task BeforeFollowingAsync(string[] follow)
     {
-        await RefusesAsync("there would be no way back", "upgrade", "--to", "99");
-        await RefusesAsync("that token is for other", NewMajor.Follow(foreign));
-        await RefusesAsync("keeps no way back", "upgrade", "--back");
-        await WriteAsync($"{_site.Home}/upgrade/state", "");
-        await RefusesAsync("a member of a cluster that runs", "upgrade", "--back");
+        var witness = await NewSiteAsync();
+        await WriteAsync($"{witness.Config}/witness.conf", "pgraft.cluster_id = 'other'\n");
+        await witness.ExpectAsync(3, "this host belongs to other", follow);
+        await PretendAsync(_member with { Cluster = "other" });
+        await RefusesAsync("this host belongs to other", follow);
+        await PretendAsync(_member with { Major = 99 });
+        await RefusesAsync("of which this host has no data", follow);
+        await PretendAsync(_member with { Major = _plan.Old.Major });
+        await RefusesAsync(StillMember, follow);
+        await PretendAsync(_member);
+
+        await LeaveAsync(_plan with { Old = _plan.Old with { Major = 1 }, New = _plan.Old });
+        await RefusesAsync("keeps a way back", follow);
+        await LeaveAsync(_plan with { Old = _plan.New, New = _plan.New with { Major = 99 } });
+        await RefusesAsync(StillMember, follow);
     }
 
-    private async Task AfterAnUpgradeAsync(Site other)
+    private async Task AfterAnUpgradeAsync()
     {
         await LeaveAsync(_plan with { Transfer = Transfer.Link });
         await RefusesAsync("keeps a way back", "upgrade", "--to", "99");
@@ -68,39 +116,78 @@ public sealed class UpgradeRefusalTests : ProgramTest
         await RefusesAsync("has not joined", "upgrade", "--finish");
         await LeaveAsync(_plan, "Placing");
         await RefusesAsync("has not finished", "upgrade", "--finish");
+        await LeaveAsync(_plan with { Task = UpgradeTask.Finish }, Progress.Preparing);
+        await RefusesAsync("has not finished", "upgrade", "--back");
 
         await LeaveAsync(_plan);
         await WriteAsync($"{_plan.Old.Aside}/PG_VERSION", $"{_plan.Old.Major}\n");
         await RefusesAsync("no longer has the old data", "upgrade", "--back");
         await RefusesAsync("not the data that the upgrade has left", "upgrade", "--finish");
+    }
 
+    // Debian's cluster of the new version has got a database since the plan was made. The way back
+    // first finishes the step that drops that cluster.
+    private async Task InTheNewPlaceAsync()
+    {
+        string root = await TestRun.NewDirectoryAsync("debian");
+        var next = new Side(
+            99, TestRun.BinDirectory, $"{root}/data", $"{root}/etc/99/main", "99/main", "");
+        await WriteAsync($"{next.Data}/PG_VERSION", "99\n");
+        await WriteAsync($"{next.Data}/base/16384/1259", "");
+        Assert.Contains("is not empty", Assert.Throws<CommandException>(
+            new DebianClusters(_plan.Old, next).RequireFreePlace).Message);
+
+        await WriteAsync($"{next.Config}/postgresql.conf", $"data_directory = '{next.Data}'\n");
+        await LeaveAsync(_plan with { Task = UpgradeTask.Follow, New = next }, Progress.Preparing);
+        _site.Variables = [$"PG_CLUSTER_CONF_ROOT={root}/etc"];
+        await RefusesAsync("the cluster 99/main is in use", "upgrade", "--back");
+        _site.Variables = [];
+    }
+
+    private async Task BeforeTheDeletionAsync()
+    {
+        await LeaveAsync(_plan with { Old = _plan.New with { Aside = _site.Data } });
+        await RefusesAsync("is in use", "upgrade", "--finish");
+        await LeaveAsync(_plan);
         await WriteAsync($"{_plan.Old.Aside}/{NewData.DisabledControl}", "");
-        await WriteAsync($"{_site.Home}/upgrade/servers", $"2 {other.Address}:{other.Port}\n");
         await _site.CrashAsync();
         await RefusesAsync("no member of a cluster answers", "upgrade", "--finish");
-        await RefusesAsync("the upgraded cluster still runs", "upgrade", "--back");
-    }
 
-    private async Task AfterACutRestoreAsync(Site other)
-    {
-        new Journal(new(_site.Data, _site.Config), _member, new()
-        {
-            Verb = Restore.Verb,
-            OldServers = new() { [2] = new(other.Address, other.Port) },
-            Restore = new(new("label", 1, null, null, null, null), null, true, true, []),
-        }).Enter("Founding");
+        // The data of a host that has left its cluster can be cleaned up.
+        File.Delete($"{_site.Home}/setup.json");
+        await _site.ExpectAsync(3, "has not joined", "upgrade", "--finish");
+        Finish.NoteRemoval(Server, _member with { SystemId = "1" });
         await Command.GiveToServerUserAsync(_site.Home);
-        await RefusesAsync("would be a second primary", "restore");
+        await _site.ExpectAsync(3, "has not joined", "upgrade", "--finish");
+        Finish.NoteRemoval(Server, _member);
+        await Command.GiveToServerUserAsync(_site.Home);
+        await _site.ExpectAsync(0, "is deleted", "upgrade", "--finish");
+        Assert.Empty(_site.OldData);
     }
 
-    // All refusals are tried, so that one run shows each that is missing.
     private async Task RefusesAsync(string reason, params string[] command)
     {
         var result = await _site.TryRunAsync(command);
-        if (result.Status == 0 || !result.Output.Contains(reason))
+        Assert.True(
+            result.Status != 0 && result.Output.Contains(reason),
+            $"not \"{reason}\", but {result.Status}: {result.Output}");
+    }
+
+    private Task PretendAsync(Membership member)
+    {
+        (Journal.Read(Server)! with { Membership = member }).Save();
+        return Command.GiveToServerUserAsync($"{_site.Home}/setup.json");
+    }
+
+    private Task LeaveRestoreAsync(Dictionary<int, Endpoint> removed, Endpoint[] lost)
+    {
+        new Journal(Server, _member, new()
         {
-            _missed.Add($"{string.Join(' ', command)}: not \"{reason}\", but {result.Output}");
-        }
+            Verb = Restore.Verb,
+            OldServers = removed,
+            Restore = new(new("label", 1, null, null, null, null), null, true, true, lost),
+        }).Enter("Founding");
+        return Command.GiveToServerUserAsync(_site.Home);
     }
 
     private Task LeaveAsync(UpgradeProgress plan, string stage = Progress.Done)
