@@ -140,12 +140,36 @@ internal sealed class ContainerSimulation
         (box.Asking, box.Earlier, box.Latest, box.Next) = (null, [], [], null);
     }
 
-    private Box? Holder(Group cluster, int id) => _boxes.FirstOrDefault(box => box.IsUp
-        && box.Cluster == cluster && box.NodeId == id && box.Host == cluster.Seats[id]);
+    // This and the next function run many millions of times, so they allocate nothing.
+    private Box? Holder(Group cluster, int id)
+    {
+        foreach (var box in _boxes)
+        {
+            if (box.IsUp && box.Cluster == cluster && box.NodeId == id
+                && box.Host == cluster.Seats[id])
+            {
+                return box;
+            }
+        }
 
-    private Box? PrimaryOf(Group cluster) =>
-        cluster.Seats.Keys.Select(id => Holder(cluster, id)).OfType<Box>().ToArray() is var up
-        && up.Length > cluster.Seats.Count / 2 ? up[0] : null;
+        return null;
+    }
+
+    private Box? PrimaryOf(Group cluster)
+    {
+        Box? first = null;
+        int up = 0;
+        for (int seat = 0; seat < cluster.Seats.Count; seat++)
+        {
+            if (Holder(cluster, cluster.Seats.GetKeyAtIndex(seat)) is { } box)
+            {
+                first ??= box;
+                up++;
+            }
+        }
+
+        return up > cluster.Seats.Count / 2 ? first : null;
+    }
 
     private bool IsLost() => !_isCalm && _random.Next(100) < _lostPercent;
 
@@ -271,7 +295,7 @@ internal sealed class ContainerSimulation
 
     private sealed class Group
     {
-        public SortedDictionary<int, string> Seats { get; } = [];
+        public SortedList<int, string> Seats { get; } = [];
     }
 
     private sealed class Box(string host)
