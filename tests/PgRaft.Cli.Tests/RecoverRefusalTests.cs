@@ -24,6 +24,20 @@ public sealed class RecoverRefusalTests : PoolerTest
     }
 
     [Fact]
+    [Trait("Category", "long")]
+    public async Task A_read_replica_that_hears_the_primary_stops_the_recovery_of_another()
+    {
+        var (_, invitation) = await NewClusterAsync();
+        var (near, far) = (await NewSiteAsync(), await NewSiteAsync());
+        await near.ExpectAsync(0, "has joined", [.. near.Join(invitation), "--replica"]);
+        await far.ExpectAsync(0, "has joined", [.. far.Join(invitation), "--replica"]);
+        await far.PgCtlAsync("restart", "-o", "--pgraft.auth_enabled=off");
+        File.WriteAllText($"{far.Home}/raft/servers", $"2 {near.Address}:{near.Port}\n");
+
+        await far.ExpectAsync(3, "node 2 hears that node 1 takes writes", "recover");
+    }
+
+    [Fact]
     public async Task A_recovery_that_was_cut_does_not_continue_when_the_cluster_is_back()
     {
         var (first, invitation) = await NewClusterAsync();

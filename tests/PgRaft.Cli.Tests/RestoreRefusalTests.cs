@@ -1,6 +1,7 @@
 // Each refusal with which pgraft restore protects data; tests/mutations takes them out one by one.
 // The clusters are small and plain, because every test sets up the one obstacle that it is about.
 using PgRaft.Cli.Commands;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Tests;
 
@@ -29,6 +30,12 @@ public sealed class RestoreRefusalTests : LivedInTest
         await other.JsonAsync(other.Init);
         await other.CrashAsync();
         await other.ExpectAsync(3, "belongs to another database", "restore", "--repo", Repo);
+
+        var journal = Journal.Read(new(site.Data, site.Config))!;
+        journal.Membership.Member = journal.Membership.Member with { ReplicaOf = "elsewhere" };
+        journal.Save();
+        await Command.GiveToServerUserAsync($"{site.Home}/setup.json");
+        await site.ExpectAsync(3, "is a read replica", "restore");
 
         // A member that has lost its data would take a copy there for its own.
         Directory.Move(other.Data, $"{other.Root}/lost");

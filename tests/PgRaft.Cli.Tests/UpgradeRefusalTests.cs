@@ -61,7 +61,9 @@ public sealed class UpgradeRefusalTests : ProgramTest
         await LeaveAsync(_plan, "Upgrading");
         await RefusesAsync(Rival, "undo");
 
-        // A standby that was recovered is a primary that still takes the old password.
+        // A standby that was recovered is a primary that still takes the old password. That is
+        // enough, also if this host does not know its generation.
+        await WriteAsync($"{_site.Home}/raft/servers", "");
         await WriteAsync(
             $"{_site.Home}/upgrade/member/pgpass", File.ReadAllText($"{other.Home}/pgpass"));
         await LeaveAsync(_plan, "Founding");
@@ -73,6 +75,29 @@ public sealed class UpgradeRefusalTests : ProgramTest
         await RefusesAsync(Rival, "restore");
         await LeaveRestoreAsync([], [new("localhost", other.Port)]);
         await RefusesAsync("members of that cluster still run", "restore");
+
+        // After a recovery of this host's own generation, only the identity differs.
+        await WriteAsync($"{_site.Home}/pgpass", File.ReadAllText($"{other.Home}/pgpass"));
+        await WriteAsync($"{_site.Home}/raft/servers", "generation 0-1\n");
+        await LeaveRestoreAsync(new() { [2] = new(other.Address, other.Port) }, []);
+        await RefusesAsync(Rival, "restore");
+    }
+
+    // The program waits half a minute for that server.
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task An_upgrade_does_not_begin_while_a_server_is_down()
+    {
+        var invitation = await StartAsync();
+        var standby = await JoinAsync(invitation);
+        await JoinAsync(invitation);
+        await standby.CrashAsync();
+        await Poll.UntilAsync(
+            "its loss is noticed",
+            () => _site.SqlAsync("SELECT role FROM pgraft.cluster WHERE node_id = 2"),
+            role => role == "unknown", TimeSpan.FromSeconds(90));
+
+        await RefusesAsync("node 2 cannot be checked", "upgrade", "--to", "99");
     }
 
     private async Task<JsonNode> StartAsync()
