@@ -34,6 +34,7 @@ public sealed class GenerationTests : ProgramTest
         await first.AwaitAsync(4, Recovered, "status");
         Assert.DoesNotContain("keeps its cluster", await first.ExpectAsync(4, "critical", "check"));
         await first.ExpectAsync(3, "this host was left behind", "pause", "1m");
+        await first.ExpectAsync(3, "this host was left behind", "restore", "--to", "1s ago");
         await first.ExpectAsync(4, "--replace brings it back", "status");
         await first.ExpectAsync(0, "Would ask", "remove", "--here", "--check");
         await first.AwaitAsync(3, "this host was left behind", "recover", "--check");

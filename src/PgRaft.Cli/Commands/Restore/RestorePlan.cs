@@ -42,12 +42,16 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
     /// <param name="wish">Which backup is restored, and up to which target.</param>
     public Journal Begin(Journal? earlier, RepositoryPlace? place, RecoveryWish wish)
     {
+        if (earlier is not null && server.Postmaster is not null)
+        {
+            // This refuses on a server that was left behind, such as an old majority's primary.
+            new ClusterAccess(server, output).Open().Dispose();
+        }
+
         using var reader = new RepositoryReader(place, server);
         using var primary = earlier is null ? null : OpenIfPrimary();
         if (primary is not null)
         {
-            // This refuses on the primary of an old majority.
-            new ClusterAccess(server, output).Open().Dispose();
             ArchiveAll(primary, place, wish, earlier!.Progress.Verb == Restore.Verb);
         }
 
