@@ -17,12 +17,16 @@
 #include "replication/syncrep.h"
 #include "slots/slots.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 
 /* The postmaster promotes the server when it finds a file of this name. */
 #define PROMOTE_FILE "promote"
 
 /* With this wal_retrieve_retry_interval a standby soon connects to its new primary. */
 #define RETRY_MS "500"
+
+/* Data that is not consistent yet gives up an archive that has supplied nothing for so long. */
+#define ARCHIVE_LIMIT_MS 10000
 
 typedef struct Call
 {
@@ -87,6 +91,24 @@ write_role(const PgraftOrder *order, bool *has_changed)
 	return pgraft_alter_system(settings, lengthof(settings), has_changed);
 }
 
+/*
+ * The startup process never rests while restore_command takes longer than RETRY_MS to fail.  The
+ * end of its WAL would then stay unknown, and it would get no primary.  The core repeats its order
+ * until that end is known, and opens the archive again if the primary lacks the WAL.
+ */
+static bool
+has_replay_stalled(void)
+{
+	static XLogRecPtr last = InvalidXLogRecPtr;
+	static TimestampTz since = 0;
+	XLogRecPtr	replayed = GetXLogReplayRecPtr(NULL);
+
+	if (replayed != last || XLogRecPtrIsInvalid(replayed))
+		since = GetCurrentTimestamp();
+	last = replayed;
+	return TimestampDifferenceExceeds(since, GetCurrentTimestamp(), ARCHIVE_LIMIT_MS);
+}
+
 static void
 set_role(const PgraftOrder *order, PgraftDatabase *seen)
 {
@@ -111,7 +133,8 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 		(void) pgraft_set_marker(PGRAFT_MARKER_UNREGISTERED);
 	if (order->uses_archive)
 		(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
-	else if (RecoveryInProgress() && (order->upstream != 0 || HotStandbyActive() || pgraft_awaits_promotion()))
+	else if (RecoveryInProgress() &&
+			 (order->upstream != 0 || HotStandbyActive() || pgraft_awaits_promotion() || has_replay_stalled()))
 		(void) pgraft_set_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	if (!is_in_force && GetRecoveryState() != RECOVERY_STATE_DONE)
 		role_writes++;

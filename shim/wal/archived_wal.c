@@ -19,7 +19,7 @@
  * another timeline with the data's number.  PostgreSQL would not start, or would replay it
  * over pages that have diverged.  So that server stays as it is until it is rewound.
  *
- * The archive is not closed for a backup that is not consistent yet, which needs it.  A server
+ * The archive stays open for a backup that is not consistent yet, until its replay stalls.  A server
  * that is promoted while it is open sees all history files, and takes a number that is not in use.
  *
  * Threading: the postmaster and the worker's main thread write files in data_dir; the script
