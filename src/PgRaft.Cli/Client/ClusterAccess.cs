@@ -59,6 +59,10 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     public ReplicationLogin? Login { get; init; } =
         ReplicationLogin.Parse(Files.Read(server.PasswordFile));
 
+    /// <summary>Whether <see cref="Activity"/> is looked for. That may start a program, which only
+    /// the command's own thread may do: all threads are root meanwhile.</summary>
+    public bool ExplainsSilence { get; init; } = true;
+
     public LocalServer Server => server;
 
     /// <summary>The rewind or copy that kept this host's server from answering when it was last
@@ -266,7 +270,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     private Answer AskLocal()
     {
         var answer = Ask("this server", () => Session.OpenLocal(server, Session.Brief));
-        Activity = answer.Session is null ? FindActivity() : null;
+        Activity = answer.Session is null && ExplainsSilence ? FindActivity() : null;
         return Activity is null
             ? answer
             : answer with { Problem = $"this server: {Activity.Text}" };

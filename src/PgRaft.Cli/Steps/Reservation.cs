@@ -183,7 +183,7 @@ internal sealed class Reservation(Holder holder, LocalServer server, Output outp
     // remembered, because a removal deletes it.
     private ClusterAccess Access()
     {
-        var own = new ClusterAccess(Server, output);
+        var own = new ClusterAccess(Server, output) { ExplainsSilence = false };
         if (own.Login is not null && own.SavedServers() is { Count: > 0 } servers)
         {
             _others = new(Server, output)

@@ -15,6 +15,7 @@ namespace PgRaft.Cli.Commands;
 
 internal sealed class Drill(PgBackRest tool, Output output)
 {
+    private const int Quit = 3;
     private const int Terminate = 15;
 
     private readonly Lock _removing = new();
@@ -141,7 +142,7 @@ internal sealed class Drill(PgBackRest tool, Output output)
             {
                 Owner.AsOwner(() =>
                 {
-                    EndChildren();
+                    EndPrograms(copy);
                     copy.Remove();
                     return true;
                 });
@@ -152,8 +153,9 @@ internal sealed class Drill(PgBackRest tool, Output output)
             }
         });
 
-    // pg_ctl is left to finish, so that the server which it starts can be found and stopped.
-    private void EndChildren()
+    // pg_ctl is left to finish, so that the server which it starts can be found and stopped. This
+    // thread starts no pg_ctl itself, because the command's thread would be root meanwhile.
+    private void EndPrograms(RestoredCopy copy)
     {
         int[] children = [.. Processes.ChildrenOf(Environment.ProcessId)];
         foreach (int pid in children.Where(pid => !Processes.TitleOf(pid).Contains("/pg_ctl ")))
@@ -164,5 +166,10 @@ internal sealed class Drill(PgBackRest tool, Output output)
         Wait.For(output, Wait.Settling, () => children.Any(pid => Processes.StartOf(pid) != null)
             ? "a program still works on the copy"
             : null);
+        if (copy.Postmaster is { } postmaster)
+        {
+            _ = Libc.kill(postmaster, Quit);
+            Wait.For(output, Wait.Settling, () => copy.Postmaster is null ? null : "it stops");
+        }
     }
 }

@@ -46,6 +46,8 @@ internal sealed class RestoredCopy(
 
     public ServerControl Control => new(_server, installation, new([], LogFile, [], null));
 
+    public int? Postmaster => _server.Postmaster;
+
     private CopyTablespaces Tablespaces => new(directory, Places);
 
     private string LogFile => $"{ClusterFiles.Directory}/recovery.log";
