@@ -36,7 +36,7 @@ public sealed class YearTests : LivedInTest
 
     [Fact]
     [Trait("Category", "slow")]
-    public Task A_few_random_operations_lose_nothing() => RunAsync(seed: 1, operations: 8);
+    public Task A_few_random_operations_lose_nothing() => RunAsync(seed: 7, operations: 8);
 
     [Fact]
     [Trait("Category", "long")]
@@ -106,10 +106,11 @@ public sealed class YearTests : LivedInTest
         return plan;
     }
 
-    // Each command has its turn before any has a second.
+    // In each pass a rare operation has one turn, and an everyday command has three.
     private IEnumerable<string> Shuffled()
     {
-        for (string[] all = [.. OnAnyHost, .. OnStandby, .. Alone]; ;)
+        string[] everyday = [.. OnAnyHost, .. OnStandby];
+        for (string[] all = [.. everyday, .. everyday, .. everyday, .. Alone]; ;)
         {
             _random.Shuffle(all);
             foreach (string command in all)
