@@ -35,6 +35,13 @@ public sealed class RecoverRefusalTests : PoolerTest
         File.WriteAllText($"{far.Home}/raft/servers", $"2 {near.Address}:{near.Port}\n");
 
         await far.ExpectAsync(3, "node 2 hears that node 1 takes writes", "recover");
+
+        // A server that refuses the password runs, and may be of a newer generation.
+        string passwords = $"{far.Home}/pgpass";
+        File.WriteAllLines(passwords, File.ReadAllLines(passwords).Select(line => $"{line}0"));
+        var refusal = await far.TryRunAsync(["recover"]);
+        Assert.True(
+            refusal.Status != 0 && refusal.Output.Contains("probably begun again"), refusal.Output);
     }
 
     [Fact]
