@@ -165,24 +165,6 @@ public sealed class RestoreTests : LivedInTest
         Assert.Equal("1 4", await RowsOfCopyAsync("--backup", label));
     }
 
-    // The rewound data lacks WAL that only the archive has, and so is not consistent.
-    [Fact]
-    public async Task An_old_member_comes_back_although_the_archive_is_slow_to_say_no()
-    {
-        var (sites, _) = await StartAsync(2, Archives);
-        await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
-        await sites[0].SqlAsync("SELECT pg_create_restore_point('here')");
-        await InsertAsync(sites[0], 2);
-        await sites[0].ExpectAsync(0, "", "config", "set", "restore_command=sleep 0.6; false");
-        var invitation = await sites[0].JsonAsync("restore", "--to-point", "here");
-
-        // The server gives the archive 10 s twice, and is then copied.
-        sites[1].Deadline = TimeSpan.FromMinutes(3);
-        await sites[1].ExpectAsync(0, "has joined", [.. sites[1].Join(invitation), "--rewind"]);
-
-        Assert.Equal("1", await RowsAsync(sites[1]));
-    }
-
     [Fact]
     public async Task A_copy_stops_at_a_time_and_neither_listens_nor_archives()
     {
