@@ -29,8 +29,11 @@ public sealed class ArchiveOutageTests : ServerTest
         await ScatteredData.MakeStrangeAsync(third);
         third.Settings["pgraft.clone_command"] = $"'sh {_archive.Location}/hang %p'";
         await third.TryStartAsync();
+        await Poll.UntilAsync(
+            "the copy begins without that command",
+            () => third.Log().Contains("clone_command is not used", StringComparison.Ordinal),
+            Patience);
         await cluster.SettledAsync(Patience);
-        Assert.Contains("clone_command is not used", third.Log(), StringComparison.Ordinal);
         await first.ExecuteAsync("SELECT pgraft_configure_failover('strict', 1)");
 
         await Conditions.UntilAsync(third, "pgraft_switchover(2)");
