@@ -22,10 +22,11 @@ public sealed class StalledReplayTests : ProgramTest
         Directory.Delete($"{second.Data}/pg_wal", recursive: true);
         await Command.RunAsync("tar", "xf", $"{first.Root}/copy", "-C", second.Data);
         File.WriteAllText($"{second.Data}/backup_label", $"{label}\n");
-        string begin = label.Split("(file ")[1][..24];
-        File.AppendAllText(
-            $"{second.Data}/postgresql.conf",
-            $"restore_command = 'case %f in {begin} | *.*) ;; *) sleep 1000; esac; false'\n");
+
+        // This also takes the server's role away, so it has no primary until its replay has ended.
+        File.WriteAllText(
+            $"{second.Data}/postgresql.auto.conf",
+            "restore_command = 'grep -q redo.starts ../log && sleep 1000; false'\n");
         await Command.GiveToServerUserAsync(second.Data);
 
         await second.PgCtlAsync("start", "--no-wait");
