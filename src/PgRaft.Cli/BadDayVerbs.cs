@@ -13,11 +13,8 @@ namespace PgRaft.Cli;
 
 internal sealed partial class Verbs
 {
-    private static RepositoryPlace? PlaceOf(ParseResult given) =>
-        RepositoryPlace.Read(given.GetValue(Repo), given.GetValue(RepoOptions));
-
-    private static TimeSpan? TimeOf(ParseResult given, Option<string> option) =>
-        given.GetValue(option) is { } text ? Duration.Parse(text) : null;
+    private RepositoryPlace? PlaceOf(ParseResult given) =>
+        RepositoryPlace.Read(given.GetValue(Repo), given.GetValue(RepoOptions), output);
 
     private Command[] BadDayVerbs() =>
     [
@@ -27,7 +24,7 @@ internal sealed partial class Verbs
                 Full,
                 Verb(
                     "setup", "Archive WAL on all servers, and make backups on a schedule.",
-                    [Repo, RepoOptions, Every, Keep, Yes, CheckOnly], SetUpBackups,
+                    [Repo, RepoOptions, Every, Keep, VerifyEvery, Yes, CheckOnly], SetUpBackups,
                     "backup setup --repo /mnt/backups/shop",
                     "backup setup --repo s3://backups/shop --repo-options s3.conf --keep 30d"),
                 Verb(
@@ -87,18 +84,28 @@ internal sealed partial class Verbs
 
     private ExitCode SetUpBackups(ParseResult given)
     {
-        var (place, every, keep) = (PlaceOf(given), TimeOf(given, Every), TimeOf(given, Keep));
+        var wish = new BackupWish(
+            given.GetValue(Repo), given.GetValue(RepoOptions), given.GetValue(Every),
+            given.GetValue(Keep), given.GetValue(VerifyEvery));
+        var change = new PlanChange(wish, output);
         return As(OperationTable.BackupSetup, given, server =>
-            new BackupSetup(server, output).Run(place, every, keep, given.GetValue(Yes)));
+            new BackupSetup(server, output).Run(change, given.GetValue(Yes)));
     }
 
     private ExitCode EndBackups(ParseResult given) => As(
         OperationTable.BackupEnd, given,
         server => new BackupEnd(server, output).Run(given.GetValue(Yes)));
 
-    private ExitCode ListBackups(ParseResult given) => PlaceOf(given) is { } place
-        ? new BackupReport(null, output).List(place)
-        : new BackupReport(Cluster(given), output).List(place: null);
+    private ExitCode ListBackups(ParseResult given)
+    {
+        var place = PlaceOf(given);
+        if (place is not null)
+        {
+            RepositoryReader.LeaveRoot(place);
+        }
+
+        return new BackupReport(place is null ? Cluster(given) : null, output).List(place);
+    }
 
     private ExitCode VerifyBackups(ParseResult given)
     {

@@ -65,8 +65,8 @@ public sealed class BackupInputTests
     [InlineData("backups", "", "whole path")]
     [InlineData("/a\nrepo1-type=s3", "", "whole path")]
     [InlineData("ftp://host/path", "", "whole path")]
-    [InlineData("/a", "pg1-path=/secret", "only global options")]
-    [InlineData("/a", "[other]\nsecret", "only global options")]
+    [InlineData("/a", "repo1-path=/secret", "those lines")]
+    [InlineData("/a", "[other]\nsecret", "those lines")]
     public void A_repository_that_is_none_is_refused(string place, string file, string hint)
     {
         var error = Assert.Throws<CommandException>(() => RepositoryPlace.Parse(place, file));

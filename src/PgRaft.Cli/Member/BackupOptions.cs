@@ -18,7 +18,10 @@ internal static class BackupOptions
         "--every", "TIME", "How often a backup is made. Default: 1d.");
 
     public static readonly Option<string> Keep = Text(
-        "--keep", "TIME", "How far back one can restore, at least. Default: 14d.");
+        "--keep", "TIME", "How far back one can restore, such as 8w or 6months. Default: 14d.");
+
+    public static readonly Option<string> VerifyEvery = Text(
+        "--verify-every", "TIME", "How often a restore is tested, or never. Default: 30d.");
 
     public static readonly Option<bool> Full = new("--full")
     {

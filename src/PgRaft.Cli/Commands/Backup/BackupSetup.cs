@@ -27,9 +27,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
 
     private readonly ClusterAccess _cluster = new(server, output);
 
-    /// <summary>An argument that is null keeps its present value, or gets the default if backups
-    /// are not set up yet.</summary>
-    public ExitCode Run(RepositoryPlace? place, TimeSpan? every, TimeSpan? keep, bool isConfirmed)
+    public ExitCode Run(PlanChange change, bool isConfirmed)
     {
         BackupPlan plan;
         string primaryId;
@@ -37,14 +35,8 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         using (var local = OpenMember(_cluster, primary))
         {
             RequireFit(local);
-            var before = place is null
-                ? BackupPlan.Require(server, local)
-                : BackupPlan.Read(server, local);
-            plan = new(
-                place ?? before!.Place, PgBackRest.Find(),
-                every is { } pause ? Duration.ToSql(pause) : before?.Every ?? BackupPlan.UsualEvery,
-                keep is { } time ? (int)Math.Ceiling(time.TotalDays)
-                    : before?.KeepDays ?? BackupPlan.UsualKeepDays);
+            plan = change.Apply(
+                BackupPlan.Read(server, local), PgBackRest.Find(), PlanTable.Exists(local));
             primaryId = Setting(primary, "pgraft.node_id");
             if (output.IsRehearsal)
             {

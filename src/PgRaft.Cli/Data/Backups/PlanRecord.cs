@@ -25,6 +25,9 @@ internal sealed class PlanRecord(Session session) : PlanStore
         "verify_failure", NotBefore,
     ];
 
+    private static readonly string[] SecondResults =
+        ["second_last_backup_at", "second_restorable_from", "second_failed_at", "second_failure"];
+
     // A database in SQL_ASCII cannot read a letter that is written as an escape.
     private static readonly JsonSerializerOptions Unescaped =
         new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
@@ -43,8 +46,21 @@ internal sealed class PlanRecord(Session session) : PlanStore
 
     public override string? ReadNotBefore() => (string?)Find()?[NotBefore];
 
-    public override void Save(BackupPlan plan, PlanKeys keys) => Change(
-        old => RecordOf(plan, keys, $"{old?["repository"]}" == plan.Place.Name ? old : null));
+    public override JsonNode? ReadShown() => Find();
+
+    public override void Save(BackupPlan plan, PlanKeys keys) => Change(old =>
+    {
+        // A restored cluster cannot open the plan that it has inherited, and has only the names.
+        var before = PlanOf(old, keys);
+        bool Stays(RepositoryPlace? place, RepositoryPlace? earlier, string column) =>
+            earlier?.IsAt(place) ?? ($"{old?[column]}" == place?.Location);
+
+        var record =
+            RecordOf(plan, keys, Stays(plan.Place, before?.Place, "repository") ? old : null);
+        var ofSecond = Stays(plan.Second, before?.Second, "second_repository") ? old : null;
+        Array.ForEach(SecondResults, column => record[column] = ofSecond?[column]?.DeepClone());
+        return record;
+    });
 
     public override void Reseal(PlanKeys keys)
     {
@@ -70,12 +86,21 @@ internal sealed class PlanRecord(Session session) : PlanStore
     {
         var record = new JsonObject
         {
-            ["repository"] = plan.Place.Name,
+            ["repository"] = plan.Place.Location,
             ["every"] = plan.Every,
             ["keep"] = $"{plan.KeepDays} days",
+            ["verify_every"] = plan.VerifyEvery,
+            ["schedule"] = plan.Schedule?.Cron,
+            ["time_zone"] = plan.Schedule?.Zone,
+            ["is_tuned"] = plan.IsTuned,
+            ["second_repository"] = plan.Second?.Name,
+            ["misnamed"] = plan.Place.IsMisnamed ? plan.Place.Name : null,
+            ["has_unused_passphrase"] = plan.Place.HasUnusedPassphrase,
             [Sealed] = plan.Seal(keys),
         };
-        Array.ForEach(Results, column => record[column] = results?[column]?.DeepClone());
+        Array.ForEach(
+            [.. Results, .. SecondResults],
+            column => record[column] = results?[column]?.DeepClone());
         return record;
     }
 

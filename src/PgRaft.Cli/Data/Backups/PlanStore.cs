@@ -2,6 +2,7 @@
 // of the cluster (PlanRecord.cs), or in a table until the extension is updated from release 1.3
 // (PlanTable.cs). In both cases pgraft.backup_plan shows all that is not secret.
 // Threading: one thread. Failure: CommandException; each change can be repeated.
+using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 
 namespace PgRaft.Cli.Data;
@@ -30,6 +31,10 @@ internal abstract class PlanStore
     /// <summary>Returns null if there is no plan, or if it is not for these keys.</summary>
     public abstract BackupPlan? Read(PlanKeys keys);
 
+    /// <summary>Returns the results and all else that is no secret, or null without a
+    /// plan.</summary>
+    public abstract JsonNode? ReadShown();
+
     /// <summary>The results stay, unless they are those of another repository.</summary>
     public abstract void Save(BackupPlan plan, PlanKeys keys);
 
@@ -44,6 +49,7 @@ internal abstract class PlanStore
     public virtual string? ReadNotBefore() => null;
 
     /// <summary>Forgets the last backup, so that a new one is due at once.</summary>
-    public void MakeDue() =>
-        Note(("last_backup_at", null), ("failed_at", null), ("failure", null), (NotBefore, null));
+    public void MakeDue() => Note(
+        ("last_backup_at", null), ("failed_at", null), ("failure", null), (NotBefore, null),
+        ("second_last_backup_at", null), ("second_failed_at", null), ("second_failure", null));
 }

@@ -2,6 +2,7 @@
 // until ALTER EXTENSION moves its row into a record. The row counts only with the mark of this
 // cluster's secret, because a copy of the database has it too.
 // Threading: one thread. Failure: CommandException.
+using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 
 namespace PgRaft.Cli.Data;
@@ -23,11 +24,21 @@ internal sealed class PlanTable(Session session) : PlanStore
             SET options = $2, program = $3, keep = excluded.keep, every = excluded.every
         """;
 
+    private static readonly string[] Results =
+    [
+        "last_backup_at", "restorable_from", "failed_at", "failure", "verified_at",
+        "verify_failure",
+    ];
+
     public static bool Exists(Session session) => session.IsTrue(
         "(SELECT relkind = 'r' FROM pg_class WHERE oid = to_regclass('pgraft.backup_plan'))");
 
     public override BackupPlan? Read(PlanKeys keys) =>
         session.Rows(Query, string.Join(' ', keys.Marks)) is [{ } row] ? BackupPlan.Of(row) : null;
+
+    public override JsonNode? ReadShown() => session
+        .Rows($"SELECT repository, {string.Join(", ", Results)} FROM pgraft.backup_plan")
+        .FirstOrDefault();
 
     public override void Save(BackupPlan plan, PlanKeys keys)
     {
@@ -50,7 +61,7 @@ internal sealed class PlanTable(Session session) : PlanStore
 
     public override void Note(params (string Column, string? Value)[] results)
     {
-        results = [.. results.Where(result => result.Column != NotBefore)];
+        results = [.. results.Where(result => Results.Contains(result.Column))];
         var assignments = results.Select((result, index) => $"{result.Column} = ${index + 1}"
             + (result.Column is "failure" or "verify_failure" ? "" : "::timestamptz"));
         if (results is not [])

@@ -6,59 +6,98 @@ using System.Text.RegularExpressions;
 namespace PgRaft.Cli.Data;
 
 /// <param name="Name">The repository's name, as it is shown to the user.</param>
-/// <param name="Options">Lines of NAME=VALUE.</param>
+/// <param name="Options">Lines of NAME=VALUE, and after them the sections of single commands. They
+/// always call the repository repo1.</param>
 internal sealed partial record RepositoryPlace(string Name, string Options)
 {
-    private const int MostFileBytes = 65_536;
+    /// <summary>Where pgBackRest puts the backups. In a plan of release 1.3 that may be another
+    /// place than the name says.</summary>
+    public string Location => LocationOf(Find);
 
-    /// <summary>Returns the repository that the options name, or null if they name none. The file
-    /// belongs to the caller, so this must run before root becomes the server's user.</summary>
-    public static RepositoryPlace? Read(string? place, string? file) => (place, file) switch
-    {
-        (null, null) => null,
-        (null, _) => throw new CommandException(
-            ExitCode.Usage, "--repo-options needs --repo", "Name the repository too."),
-        _ => Parse(place, file is null ? "" : ReadFile(file)),
-    };
+    public bool IsMisnamed => !Name.Equals(Location, StringComparison.OrdinalIgnoreCase);
+
+    public bool HasUnusedPassphrase =>
+        Find("cipher-pass") is not null && Find("cipher-type") is null or "none";
+
+    /// <summary>Returns the repository that a command is to read, or null if the options name
+    /// none. This must run before root becomes the server's user.</summary>
+    public static RepositoryPlace? Read(string? place, string? file, Output? output = null) =>
+        (place, file) switch
+        {
+            (null, null) => null,
+            (null, _) => throw NeedsName("--repo"),
+            _ => Parse(place, OptionsFile.Read(file), isForWriting: false, output),
+        };
+
+    public static CommandException NeedsName(string option) =>
+        new(ExitCode.Usage, $"{option}-options needs {option}", "Name the repository too.");
+
+    public static RepositoryPlace Parse(string place, string fileText) =>
+        Parse(place, new(fileText), isForWriting: true, output: null);
 
     /// <param name="place">A directory, or a bucket with a path.</param>
-    /// <param name="fileText">The user's own options, which override those of the place.</param>
-    public static RepositoryPlace Parse(string place, string fileText)
+    /// <param name="file">The user's own options.</param>
+    /// <param name="isForWriting">Refuses the lines that would be misread. A reader takes them as
+    /// pgBackRest does, because backups may have been made with them.</param>
+    /// <param name="output">Is told of the lines that do not apply.</param>
+    public static RepositoryPlace Parse(
+        string place, OptionsFile file, bool isForWriting, Output? output)
     {
-        string name = place.Trim().TrimEnd('/');
-        var options = OptionsOf(name);
-        foreach (var (index, raw) in fileText.TrimStart('\uFEFF').Split('\n').Index())
+        var (options, remarks) = file.For(OptionsOf(place.Trim().TrimEnd('/')));
+        var byRefusal = remarks.ToLookup(remark =>
+            remark.Verdict == Verdict.Wrong || (isForWriting && remark.Verdict == Verdict.Misread));
+        if (byRefusal[true].Any())
         {
-            if (raw.Trim() is var line && line is "" or "[global]" or ['#', ..])
-            {
-                continue;
-            }
-
-            var parts = Assignment().Match(line);
-            string option = parts.Groups[1].Value.ToLowerInvariant();
-            options[option] = parts.Success && !OfPgraft().IsMatch(option)
-                ? parts.Groups[2].Value
-                : throw new CommandException(
-                    ExitCode.Usage,
-                    parts.Success
-                        ? $"pgraft sets {option} itself"
-                        : $"line {index + 1} of the repository's options is not NAME=VALUE",
-                    "The file has only global options of pgBackRest, for one repository. Use "
-                        + "--keep for retention.");
+            throw new CommandException(
+                ExitCode.Usage, $"the repository's options cannot be used:{List(byRefusal[true])}",
+                "Correct or delete those lines.",
+                byRefusal[false].Any() ? $"These would not apply:{List(byRefusal[false])}" : null);
         }
 
-        return new(name, string.Concat(options.Select(o => $"{o.Key}={o.Value}\n")));
+        string location = new RepositoryPlace(place, options).Location;
+        if (remarks is not [])
+        {
+            output?.Step("Options", $"of {location} that do not apply as written:{List(remarks)}");
+        }
+
+        return new(location, options);
     }
 
-    private static string ReadFile(string file)
+    /// <param name="find">Returns an option's value by its name without "repo1-".</param>
+    public static string LocationOf(Func<string, string?> find) => (find("type") switch
     {
-        using var reader = new StreamReader(file);
-        char[] text = new char[MostFileBytes + 1];
-        return reader.ReadBlock(text) is var length and <= MostFileBytes
-            ? new string(text, 0, length)
-            : throw new CommandException(
-                ExitCode.Usage, $"\"{file}\" has more than 64 kB", "Check --repo-options.");
-    }
+        "s3" => $"s3://{find("s3-bucket")}",
+        "gcs" => $"gs://{find("gcs-bucket")}",
+        "azure" => $"azure://{find("azure-container")}",
+        _ => "",
+    }) + find("path")?.TrimEnd('/');
+
+    /// <summary>Returns an option's value by its name without "repo1-".</summary>
+    public string? Find(string name) => Options.Split('\n').Select(line => line.Split('=', 2))
+        .FirstOrDefault(parts => parts[0] == $"repo1-{name}")?[1];
+
+    /// <summary>Whether both are one repository, perhaps with different keys. Two providers may
+    /// have buckets of one name.</summary>
+    public bool IsAt(RepositoryPlace? other) => Location == other?.Location
+        && ((string[])["s3-endpoint", "azure-account", "storage-host", "storage-port", "sftp-host",
+            "host"]).All(name => Find(name) == other.Find(name));
+
+    /// <summary>The same storage, with a path below this one.</summary>
+    public RepositoryPlace Below(string directory) => this with
+    {
+        Options = PathLine().Replace(Options, line => $"{line.Value.TrimEnd('/')}/{directory}"),
+    };
+
+    /// <summary>The lines that make this pgBackRest's second repository.</summary>
+    public string AsSecond() => string.Concat(
+        Options.Split('\n').TakeWhile(line => line is not ['[', ..])
+            .Where(line => line.StartsWith("repo1-", StringComparison.Ordinal))
+            .Select(line => $"repo2-{line["repo1-".Length..]}\n"));
+
+    private static string List(IEnumerable<Remark> remarks) => string.Concat(
+        from remark in remarks
+        group $"line {remark.Line.Number} {remark.Line.Written}".Trim() by remark.Reason into lines
+        select $"\n  {string.Join(", ", lines)}: {lines.Key}");
 
     private static OrderedDictionary<string, string> OptionsOf(string place)
     {
@@ -92,9 +131,6 @@ internal sealed partial record RepositoryPlace(string Name, string Options)
         + @"|(?<path>/\P{Cc}+))\z")]
     private static partial Regex Place();
 
-    [GeneratedRegex(@"^(?:--)?([A-Za-z0-9-]+)\s*=\s*(\P{Cc}+)\z")]
-    private static partial Regex Assignment();
-
-    [GeneratedRegex("^(pg[0-9]|stanza|config|repo[2-9]|repo1-retention|lock-path|archive-async)")]
-    private static partial Regex OfPgraft();
+    [GeneratedRegex("^repo1-path=.*", RegexOptions.Multiline)]
+    private static partial Regex PathLine();
 }

@@ -25,5 +25,21 @@ internal sealed class RepositoryReader : IDisposable
         ExitCode.Usage, "no repository is known here",
         "Name it with --repo. To begin backups, run \"pgraft backup setup\".");
 
+    /// <summary>Makes root another user on a host that need not have a server, because newer
+    /// versions of pgBackRest refuse root. Only their owner may read the backups in a
+    /// directory.</summary>
+    public static void LeaveRoot(RepositoryPlace place)
+    {
+        if (Environment.IsPrivilegedProcess)
+        {
+            var owner = place.Name is ['/', ..] && Directory.Exists($"{place.Name}/backup")
+                && Libc.Stat($"{place.Name}/backup").UserId is not 0 and var id
+                ? Libc.FindUser(id)
+                : null;
+            Owner.Become(
+                "/", isNamed: false, [], (owner ?? Libc.FindUser("postgres"))?.Name ?? "nobody");
+        }
+    }
+
     public void Dispose() => Files.Delete(Tool.Directory);
 }

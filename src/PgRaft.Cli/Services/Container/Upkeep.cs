@@ -283,14 +283,12 @@ internal sealed class Upkeep(
             return before;
         }
 
-        var place = RepositoryPlace.Read(wish.Repo, wish.OptionsFile);
-        string digest = Wishes.DigestOf($"{place} {wish}");
+        string digest = Wishes.DigestOf(wish.Describe());
         if (digest != before.Backups)
         {
+            var change = new PlanChange(wish, _output);
             using var turn = OperationTable.BackupSetup.Begin(server, _output);
-            new BackupSetup(server, _output).Run(
-                place, wish.Every is null ? null : Duration.Parse(wish.Every),
-                wish.Keep is null ? null : Duration.Parse(wish.Keep), isConfirmed: true);
+            new BackupSetup(server, _output).Run(change, isConfirmed: true);
         }
 
         return before with { Backups = digest };

@@ -5,16 +5,13 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Services;
 
 [JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Disallow)]
 internal sealed record ApplicationWish(string Database, string User, string PasswordFile);
-
-[JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Disallow)]
-internal sealed record BackupWish(
-    string Repo, string? OptionsFile = null, string? Every = null, string? Keep = null);
 
 [JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Disallow)]
 internal sealed record RestoreWish(string Repo, string? OptionsFile = null, string? To = null);
