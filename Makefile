@@ -128,7 +128,7 @@ endif
 RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)
 CORE := $(ARTIFACTS)/core/pgraft_core.so
 sources_in = $(shell find $(1) $(TOP)/build \( -name bin -o -name obj \) -prune -o \
-	\( -name '*.cs' -o -name '*.csproj' -o -name '*.props' -o -name '*.targets' -o -name '*.html' -o -name notices.sh \) -print) \
+	\( -name '*.cs' -o -name '*.csproj' -o -name '*.props' -o -name '*.targets' -o -name '*.html' -o -name notices.sh -o -name spool.sh \) -print) \
 	$(wildcard $(TOP)/global.json $(TOP)/.editorconfig)
 CORE_SOURCES = $(filter-out $(TOP)/src/PgRaft.Cli/%,$(call sources_in,$(TOP)/src))
 # The stand-in for the next release rewinds and copies with this release's program.

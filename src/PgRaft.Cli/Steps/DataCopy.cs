@@ -103,6 +103,7 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
             {
                 RequireUnchanged(old);
                 Control().Stop();
+                Spool.End(_server.Data);
                 Files.CreateDirectory(old.Aside);
                 File.SetUnixFileMode(old.Aside, File.GetUnixFileMode(_server.Data));
             }

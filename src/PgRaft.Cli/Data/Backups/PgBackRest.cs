@@ -18,6 +18,8 @@ internal sealed record PgBackRest(string Program, string Directory)
     private const string FileName = "pgbackrest.conf";
     private const string UsersOptions = "[global]\n";
     private const string OwnOptions = $"[{Stanza}]\n";
+    private const string Synchronous = $"{OwnOptions}archive-async=n\n";
+    private const string TunedMark = "# Archiving and backups are tuned.\n";
 
     // This is the first release of pgBackRest that stores annotations with a backup.
     private static readonly Version Oldest = new(2, 41);
@@ -26,13 +28,21 @@ internal sealed record PgBackRest(string Program, string Directory)
     /// Its text is the same on every host, so it can be part of the cluster's settings.</summary>
     public string CommandOfServers =>
         $"{Quoted(Program)} --config=\"$(pwd -P).pgraft/{MemberFiles.PgBackRest}/{FileName}\" "
-        + $"--stanza={Stanza}";
+        + $"--stanza={Stanza} {SpoolOptions($"\"$(pwd -P).pgraft\"/{MemberFiles.PgBackRest}")}";
 
     /// <summary>The start of a shell command that runs pgBackRest for a restored copy, which has
     /// another data directory than the member.</summary>
     public string CommandOfCopy =>
         $"{Quoted(Program)} --config={Quoted(ConfigFile)} --stanza={Stanza} "
         + "--pg1-path=\"$(pwd -P)\"";
+
+    /// <summary>The restore_command of a restored copy. PostgreSQL takes an error for the end of
+    /// the archive, so after one of the asynchronous process the file is fetched directly.
+    /// </summary>
+    public string RestoreCommandOfCopy =>
+        $"{{ get() {{ {CommandOfCopy} {(Repo == 1 ? "" : $"--repo={Repo} ")}\"$@\" "
+        + $"archive-get %f %p; }}; get {SpoolOptions(Quoted(Directory))} "
+        + "|| { [ $? != 1 ] && get; }; }";
 
     /// <summary>The lines of the configuration that describe the repository, or null if none is
     /// configured.</summary>
@@ -42,6 +52,25 @@ internal sealed record PgBackRest(string Program, string Directory)
 
     /// <summary>The variables with which pgBackRest logs in to the server.</summary>
     public string[] Login { get; init; } = [];
+
+    /// <summary>The repository, 1 or 2, for the commands that work on one. WAL is archived in all
+    /// of them, and with 1 it is fetched from any.</summary>
+    public int Repo { get; init; } = 1;
+
+    /// <summary>Gets each warning as one line, when pgBackRest has ended.</summary>
+    public Action<string>? Warn { get; init; }
+
+    /// <summary>Gets the part of a backup or a restore that is done, from 0 to 1.</summary>
+    public Action<double>? Progress { get; init; }
+
+    /// <summary>Each use runs the program.</summary>
+    public Version Version => VersionIn(Programs.Run(Program, "version"));
+
+    /// <summary>The defaults of the present configuration.</summary>
+    public Tuning Tuning => new(
+        Files.Read(ConfigFile).Split(UsersOptions)[^1].Replace(Synchronous, OwnOptions),
+        Files.Read(ConfigFile).Contains(TunedMark, StringComparison.Ordinal),
+        Environment.ProcessorCount);
 
     private string ConfigFile => $"{Directory}/{FileName}";
 
@@ -60,7 +89,7 @@ internal sealed record PgBackRest(string Program, string Directory)
                 ExitCode.Failed, "backups need pgBackRest, which is not installed",
                 $"Install the package pgbackrest, {Oldest} or later, on every server's host.");
         string line = Programs.Run(program, "version");
-        return Version.TryParse(line.Split(' ')[^1], out var version) && version >= Oldest
+        return VersionIn(line) >= Oldest
             ? program
             : throw new CommandException(
                 ExitCode.Failed, $"{program} is \"{line}\"", $"Install {Oldest} or later.");
@@ -72,12 +101,17 @@ internal sealed record PgBackRest(string Program, string Directory)
 
     /// <param name="options">The lines that describe the repository.</param>
     /// <param name="ofHost">Further lines, which apply only to this host.</param>
-    public void Configure(string options, string ofHost = "")
+    /// <param name="isTuned">See <see cref="Data.Tuning"/>.</param>
+    public void Configure(string options, string ofHost = "", bool isTuned = false)
     {
+        var tuning = new Tuning(options + OwnOptions + ofHost, isTuned, Environment.ProcessorCount);
         string text = "# pgraft writes this file. \"pgraft backup setup\" changes it.\n"
-            + $"{UsersOptions}{options}{OwnOptions}lock-path={Directory}\nspool-path={Directory}\n"
+            + $"{(isTuned ? TunedMark : "")}{tuning.Lines}"
+            + $"{UsersOptions}{options}{Synchronous}lock-path={Directory}\nspool-path={Directory}\n"
             + $"log-level-file=off\nstart-fast=y\n{ofHost}";
-        if (Files.TryRead(ConfigFile) != text)
+        var (scriptFile, script) =
+            ($"{Directory}/{Spool.ScriptName}", Spool.ScriptFor(tuning, text));
+        if (Files.TryRead(ConfigFile) != text || Files.TryRead(scriptFile) != script)
         {
             // Several jobs may find the same change at once.
             Files.CreateDirectory(Directory);
@@ -86,6 +120,7 @@ internal sealed record PgBackRest(string Program, string Directory)
                 () => FileLock.TryTake($"{Directory}/configuration.lock")
                     ?? throw new CommandException(ExitCode.Unavailable, $"{ConfigFile} is locked"));
             Files.WritePrivate(ConfigFile, text);
+            Files.WritePrivate(scriptFile, script);
         }
     }
 
@@ -93,7 +128,13 @@ internal sealed record PgBackRest(string Program, string Directory)
         JsonNode.Parse(Run([.. arguments, "--output=json"]))!;
 
     /// <summary>Runs pgBackRest, and returns its standard output.</summary>
-    public string Run(params string[] arguments)
+    public string Run(params string[] arguments) => RunThrough([Program], arguments);
+
+    /// <summary>Copies a file of the repository, which need not be text.</summary>
+    public void Get(string path, string file) =>
+        RunThrough(["/bin/sh", "-c", "exec \"$@\" >\"$0\"", file, Program], ["repo-get", path]);
+
+    private string RunThrough(string[] command, string[] arguments)
     {
         if (!File.Exists(Program))
         {
@@ -101,30 +142,47 @@ internal sealed record PgBackRest(string Program, string Directory)
                 ExitCode.Failed, $"{Program} is not installed", "Install the package pgbackrest.");
         }
 
+        var log = new ToolLog(Progress);
         var result = Programs.TryRun(
-            Program,
+            command[0],
             [
+                .. command[1..],
                 $"--config={ConfigFile}", $"--stanza={Stanza}", "--log-level-console=off",
-                "--log-level-stderr=warn", "--no-log-timestamp", .. arguments,
+                $"--log-level-stderr={(Progress is null ? "warn" : "detail")}",
+                "--no-log-timestamp", .. RepoOptions(arguments), .. arguments,
             ],
+            isProgress: log.Take,
             variables:
             [
                 .. Environment.GetEnvironmentVariables().Keys.Cast<string>()
                     .Where(name => name.StartsWith("PGBACKREST_", StringComparison.Ordinal)),
                 .. Login,
             ]);
-        string[] lines = result.Errors.Split('\n', StringSplitOptions.TrimEntries);
+        log.Warnings.ForEach(warning => Warn?.Invoke(warning));
 
         // pgBackRest only warns of a misspelt option. That counts as a failure here, because the
         // option might be the one for encryption.
-        string? problem = lines.FirstOrDefault(line => line.Contains("contains invalid option"))
-            ?? (result.Status == 0 ? null
-                : string.Join(' ', lines.SkipWhile(line => !line.Contains("ERROR:"))
-                    .DefaultIfEmpty($"it has ended with status {result.Status}")));
+        var invalid = log.Warnings.FindAll(line => line.Contains("contains invalid option"));
+        string? problem = invalid is [_, ..] ? string.Join("; ", invalid.Distinct())
+            : result.Status == 0 ? null
+            : log.Error ?? $"it has ended with status {result.Status}";
         return problem is null
             ? result.Output
             : throw new CommandException(ExitCode.Failed, $"pgBackRest has failed: {problem}");
     }
+
+    private static Version VersionIn(string line) =>
+        Version.TryParse(line.Split(' ')[^1].Replace("dev", ""), out var version) ? version : new();
+
+    private static string SpoolOptions(string directory) =>
+        $"$(sh {directory}/{Spool.ScriptName} %p 2>/dev/null)";
+
+    private string[] RepoOptions(string[] arguments) =>
+        arguments[0] is "info" or "repo-ls" or "repo-get" or "repo-put" or "repo-rm" or "backup"
+            or "expire" or "restore" or "annotate" or "verify"
+        || (arguments[0] == "archive-get" && Repo != 1)
+            ? [$"--repo={Repo}"]
+            : [];
 
     // Percent signs are doubled, because PostgreSQL expands them in archive_command and
     // restore_command.

@@ -66,6 +66,7 @@ internal sealed class RejoinTask
     /// primary answered.</summary>
     public string? Run()
     {
+        _ = Try(() => Spool.End(_settings.Data));
         for (int failures = 0; ;)
         {
             TaskRunner.ThrowIfStopped();
