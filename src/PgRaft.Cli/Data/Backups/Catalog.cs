@@ -1,8 +1,7 @@
 // What a repository has: its backups, and how far its WAL goes.
 //
-// The cluster's history is that of the highest timeline in the archive, because each primary gets
-// a higher one. A backup that lies off that history was made by a primary that has been replaced
-// or taken back in time, and no recovery leads from it to the present.
+// A catalog is that of one database, and looks along one history: at first that of the highest
+// timeline. No recovery leads from a backup off that history to its end. Histories.cs has them all.
 // Threading: immutable. Failure: CommandException.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Host;
@@ -19,12 +18,25 @@ namespace PgRaft.Cli.Data;
 /// it.</param>
 internal sealed record StoredBackup(
     string Label, string Kind, DateTimeOffset Ended, uint Timeline, ulong EndLsn, long Bytes,
-    Origin? Origin);
+    Origin? Origin)
+{
+    /// <summary>The WAL position at which its recovery begins.</summary>
+    public ulong StartLsn { get; init; }
+
+    /// <summary>The name of the segment in which its recovery begins.</summary>
+    public string? StartSegment { get; init; }
+
+    /// <summary>Whether pgBackRest has found pages with a wrong checksum.</summary>
+    public bool HasErrors { get; init; }
+
+    /// <summary>The end of a backup is known only in whole seconds.</summary>
+    public DateTimeOffset RestorableFrom => Ended.AddSeconds(1);
+}
 
 /// <param name="Backups">The backups, the oldest first.</param>
 /// <param name="SystemId">The system identifier of the database.</param>
 /// <param name="Major">PostgreSQL's major version.</param>
-/// <param name="Timeline">The highest timeline in the archive.</param>
+/// <param name="Timeline">The timeline at which the history ends.</param>
 /// <param name="History">The forks that lead to that timeline.</param>
 /// <param name="LastSegment">The last WAL segment in the archive, or null if it has none.</param>
 internal sealed record Catalog(
@@ -35,8 +47,16 @@ internal sealed record Catalog(
     // valid backups".
     private static readonly int[] Readable = [0, 2];
 
+    // This one stands for any error, such as a refused key.
+    private const int OtherStatus = 99;
+
     /// <summary>The path of the WAL archive within the repository.</summary>
-    public string Archive { get; private init; } = "";
+    public string Archive { get; init; } = "";
+
+    /// <summary>False for a database that a major upgrade has replaced.</summary>
+    public bool IsCurrent { get; init; } = true;
+
+    public Heartbeat[] Heartbeats { get; init; } = [];
 
     public IEnumerable<StoredBackup> Usable => Backups.Where(IsUsable);
 
@@ -45,23 +65,57 @@ internal sealed record Catalog(
     public ulong? ForkAfterLastSegment =>
         History.FirstOrDefault(fork => fork.Ended == Wal.TimelineOf(LastSegment ?? ""))?.Lsn;
 
-    public static Catalog Read(PgBackRest tool)
+    /// <summary>Reads the catalog of the repository's present database.</summary>
+    public static Catalog Read(PgBackRest tool) => ReadAll(tool).First();
+
+    /// <summary>Reads the catalogs as they are asked for, the present database's first.</summary>
+    public static IEnumerable<Catalog> ReadAll(PgBackRest tool)
     {
         var stanza = tool.Ask("info")[0]!;
         var status = stanza["repo"]?[0]?["status"] ?? stanza["status"]!;
-        if (!Readable.Contains((int)status["code"]!))
-        {
-            throw new CommandException(
-                ExitCode.Failed, $"no backups of pgraft are found there: {status["message"]}",
+        return Readable.Contains((int)status["code"]!)
+            ? stanza["db"]!.AsArray().OrderByDescending(each => (int)each!["id"]!)
+                .Select((each, index) => Of(tool, stanza, each!) with { IsCurrent = index == 0 })
+            : throw new CommandException(
+                ExitCode.Failed,
+                (int)status["code"]! == OtherStatus
+                    ? $"the repository cannot be read: {status["message"]}"
+                    : $"no backups of pgraft are found there: {status["message"]}",
                 "Check --repo and its options. A directory must be the same on all hosts.");
-        }
+    }
 
-        var database = stanza["db"]!.AsArray().MaxBy(each => (int)each!["id"]!)!;
+    /// <summary>Returns the catalog as it looks from another timeline.</summary>
+    public Catalog Along(uint timeline, Fork[] forks) =>
+        this with { Timeline = timeline, History = forks };
+
+    public bool IsUsable(StoredBackup backup) => backup.Origin is not null
+        && (backup.Timeline == Timeline
+            || History.Any(fork => fork.Ended == backup.Timeline && backup.EndLsn <= fork.Lsn));
+
+    /// <param name="label">The backup that the user has named, or null for the newest that
+    /// fits.</param>
+    /// <param name="time">The target time, or null if the restore has no target or goes to a
+    /// restore point.</param>
+    public StoredBackup Choose(string? label, DateTimeOffset? time)
+    {
+        bool Fits(StoredBackup backup) => (label is null || backup.Label == label.Trim())
+            && (time is null || backup.RestorableFrom <= time);
+
+        return Usable.LastOrDefault(Fits) ?? throw new CommandException(
+            ExitCode.Refused,
+            Usable.FirstOrDefault() is not { } oldest ? "the repository has no backup to restore"
+            : label is not null ? $"no backup \"{label}\" leads to that point"
+            : $"the backups go back only to {TextTable.Time(oldest.RestorableFrom)}",
+            "See \"pgraft backup list\".");
+    }
+
+    private static Catalog Of(PgBackRest tool, JsonNode stanza, JsonNode database)
+    {
         bool IsOfIt(JsonNode? each) => (int)each!["database"]!["id"]! == (int)database["id"]!;
 
         string archive = $"archive/{PgBackRest.Stanza}/{database["version"]}-{database["id"]}";
-        uint timeline = tool.Ask("repo-ls", archive).AsObject()
-            .Max(entry => Wal.TimelineOf(entry.Key)) ?? 0;
+        var listing = tool.Ask("repo-ls", archive).AsObject();
+        uint timeline = listing.Max(entry => Wal.TimelineOf(entry.Key)) ?? 0;
         StoredBackup[] backups = [.. stanza["backup"]!.AsArray().Where(IsOfIt).Select(BackupOf)];
         string? last = (string?)stanza["archive"]!.AsArray().FirstOrDefault(IsOfIt)?["max"];
 
@@ -75,29 +129,8 @@ internal sealed record Catalog(
             last)
         {
             Archive = archive,
+            Heartbeats = Heartbeat.In(archive, listing),
         };
-    }
-
-    public bool IsUsable(StoredBackup backup) => backup.Origin is not null
-        && (backup.Timeline == Timeline
-            || History.Any(fork => fork.Ended == backup.Timeline && backup.EndLsn <= fork.Lsn));
-
-    /// <param name="label">The backup that the user has named, or null for the newest that
-    /// fits.</param>
-    /// <param name="time">The target time, or null if the restore has no target or goes to a
-    /// restore point.</param>
-    public StoredBackup Choose(string? label, DateTimeOffset? time)
-    {
-        // The end of a backup is known in whole seconds.
-        bool Fits(StoredBackup backup) => (label is null || backup.Label == label.Trim())
-            && (time is null || backup.Ended.AddSeconds(1) <= time);
-
-        return Usable.LastOrDefault(Fits) ?? throw new CommandException(
-            ExitCode.Refused,
-            Usable.FirstOrDefault() is not { } oldest ? "the repository has no backup to restore"
-            : label is not null ? $"no backup \"{label}\" leads to that point"
-            : $"the backups go back only to {TextTable.Time(oldest.Ended.AddSeconds(1))}",
-            "See \"pgraft backup list\".");
     }
 
     private static StoredBackup BackupOf(JsonNode? backup) => new(
@@ -105,5 +138,10 @@ internal sealed record Catalog(
         DateTimeOffset.FromUnixTimeSeconds((long)backup["timestamp"]!["stop"]!),
         Wal.TimelineOf((string?)backup["archive"]?["stop"] ?? "") ?? 0,
         Wal.ParseLsn((string?)backup["lsn"]?["stop"] ?? "") ?? 0, (long)backup["info"]!["size"]!,
-        Origin.Of(backup["annotation"]));
+        Origin.Of(backup["annotation"]))
+    {
+        StartLsn = Wal.ParseLsn($"{backup["lsn"]?["start"]}") ?? 0,
+        StartSegment = (string?)backup["archive"]?["start"],
+        HasErrors = (bool?)backup["error"] == true,
+    };
 }
