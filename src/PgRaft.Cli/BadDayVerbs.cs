@@ -45,6 +45,7 @@ internal sealed partial class Verbs
             [
                 Repo, RepoOptions, ToTime, ToPoint, Label, AsCopy, AcceptGap, .. OfMember, Port,
                 Allow, AuthorityFile, Replace, CheckOnly,
+                OfGeneration, TakeBack,
             ],
             RestoreBackup,
             "restore --repo /mnt/backups/shop", "restore --to '2026-03-01 14:05'",
@@ -104,7 +105,7 @@ internal sealed partial class Verbs
             RepositoryReader.LeaveRoot(place);
         }
 
-        return new BackupReport(place is null ? Cluster(given) : null, output).List(place);
+        return new BackupList(place is null ? Cluster(given) : null, output).List(place);
     }
 
     private ExitCode VerifyBackups(ParseResult given)

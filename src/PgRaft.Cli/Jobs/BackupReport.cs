@@ -1,4 +1,4 @@
-// What is shown of backups: pgraft backup list, a line of the status, findings and metrics.
+// What is shown of backups: a line of the status, findings and metrics.
 // Threading: one thread. Failure: CommandException.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
@@ -7,7 +7,7 @@ using InspectionFile = PgRaft.Server.Database.InspectionFile;
 
 namespace PgRaft.Cli.Jobs;
 
-internal sealed class BackupReport(ClusterAccess? cluster, Output output)
+internal static class BackupReport
 {
     /// <summary>An SQL condition that is true if no backup has been recorded.</summary>
     public const string HasNone = "(SELECT last_backup_at IS NULL FROM pgraft.backup_plan)";
@@ -100,33 +100,6 @@ internal sealed class BackupReport(ClusterAccess? cluster, Output output)
         ["bytes"] = backup.Bytes,
         ["is_usable"] = isUsable,
     };
-
-    /// <param name="place">The repository, or null for the one that this host's member
-    /// uses.</param>
-    public ExitCode List(RepositoryPlace? place)
-    {
-        using var reader = new RepositoryReader(place, cluster?.Server);
-        return List(Catalog.Read(reader.Tool), isOwn: place is null);
-    }
-
-    /// <param name="catalog">The contents of the repository.</param>
-    /// <param name="isOwn">Whether this host's member uses that repository.</param>
-    public ExitCode List(Catalog catalog, bool isOwn)
-    {
-        var backups =
-            new JsonArray([.. catalog.Backups.Select(b => JsonOf(b, catalog.IsUsable(b)))]);
-        using var session = isOwn ? cluster!.Ask()[0].Session : null;
-        var plan = session is null ? null : Read(session);
-        string table = backups.Count == 0 ? "There is no backup." : TextTable.Of(
-            backups, ("BACKUP", b => b["label"]), ("KIND", b => b["kind"]),
-            ("ENDED", b => TextTable.Time(b["ended_at"])), ("TIMELINE", b => b["timeline"]),
-            ("DATABASE", b => TextTable.Size((long)b["bytes"]!)),
-            ("NOTE", b => (bool)b["is_usable"]! ? "" : "not of the cluster's present history"));
-        output.Result(
-            new JsonObject { ["backups"] = backups, ["plan"] = plan },
-            plan is null ? table : $"{table}\n\n{TextOf(plan)}");
-        return ExitCode.Done;
-    }
 
     private static List<(string Finding, string Advice)> Problems(JsonNode plan)
     {

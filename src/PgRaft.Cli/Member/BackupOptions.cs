@@ -34,6 +34,14 @@ internal static class BackupOptions
     public static readonly Option<string> ToPoint = Text(
         "--to-point", "NAME", "A restore point, of pg_create_restore_point().");
 
+    public static readonly Option<string> OfGeneration = Text(
+        "--generation", "NAME", "One that backup list shows. Default: the one that served then.");
+
+    public static readonly Option<bool> TakeBack = new("--back")
+    {
+        Description = "Take the last restore back: restore the generation that it has replaced.",
+    };
+
     public static readonly Option<string> Label = Text(
         "--backup", "LABEL", "The backup to begin with. Default: the newest that fits.");
 

@@ -33,6 +33,27 @@ internal sealed record Recovery(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Typed { get; init; }
 
+    /// <summary>The generation as it was asked for.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? TypedGeneration { get; init; }
+
+    /// <summary>The name of the chosen generation, unless it is the latest.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Generation { get; init; }
+
+    /// <summary>The path of the WAL archive in the repository.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Archive { get; init; }
+
+    /// <summary>The restored server needs a timeline above this one.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public uint? HighestTimeline { get; init; }
+
+    /// <summary>The position of the last record to replay, or 0 for the backup's end. Given a time,
+    /// PostgreSQL would continue to the next commit, and so replay a later DROP DATABASE.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public ulong? LastRecord { get; init; }
+
     /// <summary>Whether the recovery has ended too early. PostgreSQL does not tell: a missing file
     /// ends a recovery just as the end of the archive does.</summary>
     public bool HasGap(ulong endLsn, ulong segmentBytes) =>
@@ -41,6 +62,7 @@ internal sealed record Recovery(
         && !(endLsn >= ForkLsn);
 
     public string Text => $"backup {Label}, and the WAL "
+        + (Generation is null ? "" : $"of generation {Generation} ")
         + (Time is not null ? $"until {Time}"
             : Point is not null ? $"until the restore point \"{Point}\""
             : "to its end");

@@ -60,7 +60,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
             new("Restarting", () => Restart(primaryId)),
             new("Copying", BackUp),
             new("Cloning", () => SetCloneCommand(tool)));
-        return new BackupReport(_cluster, output).List(Catalog.Read(tool), isOwn: true);
+        return new BackupList(_cluster, output).List(tool, isOwn: true);
     }
 
     /// <summary>The work of <see cref="StoreTask"/>, on the primary's host.</summary>

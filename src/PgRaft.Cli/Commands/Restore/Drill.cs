@@ -103,8 +103,7 @@ internal sealed class Drill(PgBackRest tool, Output output)
     private (JsonObject Result, Installation Installation) Restore(
         string directory, LocalServer? member, RecoveryWish wish, Action<RestoredCopy> use)
     {
-        var catalog = Catalog.Read(tool);
-        var recovery = wish.In(catalog);
+        var (catalog, recovery) = wish.In(tool, output);
         var installation = Installation.Find(new(directory, directory), catalog.Major);
         var copy = new RestoredCopy(directory, tool, installation, output)
         {

@@ -55,8 +55,7 @@ internal sealed class RestorePlan(SetupOptions options, LocalServer server, Outp
             ArchiveAll(primary, place, wish, earlier!.Progress.Verb == Restore.Verb);
         }
 
-        var catalog = Catalog.Read(reader.Tool);
-        var recovery = wish.In(catalog);
+        var (catalog, recovery) = wish.In(reader.Tool, output);
         var origin = catalog.Usable.Last().Origin!;
         var installation = Installation.Find(server, catalog.Major);
 

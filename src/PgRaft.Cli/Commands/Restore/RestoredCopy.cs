@@ -93,32 +93,7 @@ internal sealed class RestoredCopy(
     /// can archive it later.</param>
     public JsonObject Replay(Recovery recovery, bool keepsWal)
     {
-        // Without hot standby, no limit that was raised after the backup stops the recovery.
-        Configure(
-        [
-            ("hot_standby", "off"), ("archive_mode", keepsWal ? "on" : "off"),
-            ("restore_command", $"{tool.CommandOfCopy} archive-get %f %p"),
-            ("recovery_target_timeline", $"{recovery.Timeline}"),
-            ("recovery_target_action", "promote"), ("recovery_target_time", recovery.Time),
-            ("recovery_target_name", recovery.Point),
-        ]);
-        Preloaded.Write(Beside);
-        try
-        {
-            Start();
-        }
-        catch (CommandException) when (Files.Read(LogFile).Contains("before configured recovery"))
-        {
-            throw new CommandException(
-                ExitCode.Failed, "the archived WAL ends before that target",
-                recovery.Time is null
-                    ? "Check the name. For a point before the newest backup, name an older one "
-                        + "with --backup."
-                    : "No later commit was archived yet. If the primary runs, try again in a "
-                        + "minute, or after pg_switch_wal() there. Without --to you get all that "
-                        + "the archive has, which soon includes a recent mistake.");
-        }
-
+        Recover(recovery, keepsWal);
         Tablespaces.Release();
         using var session = Open();
         var end = session.Row("""
@@ -138,7 +113,14 @@ internal sealed class RestoredCopy(
                     + "cannot be found, restore with --accept-loss.");
         }
 
-        LaterState.Take(session, directory, timeline, tool);
+        foreach (var row in session.Rows("SELECT datname FROM pg_database WHERE datconnlimit = -2"))
+        {
+            output.Step(
+                "Warning",
+                $"the database {row!["datname"]} was being dropped then; to get it, go further back");
+        }
+
+        LaterState.Take(session, directory, timeline, tool, recovery.Archive!);
         end.Remove("segment");
         (end["backup"], end["end_lsn"]) = (recovery.Label, Wal.Format(lsn));
         Preloaded.Write(Beside);
@@ -237,6 +219,47 @@ internal sealed class RestoredCopy(
         }
     }
 
+    private void Recover(Recovery recovery, bool keepsWal)
+    {
+        // Without hot standby, no limit that was raised after the backup stops the recovery.
+        Configure(
+        [
+            ("hot_standby", "off"), ("archive_mode", keepsWal ? "on" : "off"),
+            ("restore_command", $"{tool.CommandOfCopy} archive-get %f %p"),
+            ("recovery_target_timeline", $"{recovery.Timeline}"),
+            ("recovery_target_action", "promote"), ("recovery_target_name", recovery.Point),
+            ("recovery_target", recovery.LastRecord == 0 ? "immediate" : null),
+            ("recovery_target_lsn", recovery.LastRecord is > 0 and ulong at ? Wal.Format(at) : null),
+        ]);
+        Preloaded.Write(Beside);
+
+        // PostgreSQL takes the first number above the followed timeline that has no history file.
+        // Empty files make it pass over the numbers that the archive lacks.
+        List<string> placeholders = [];
+        for (uint each = Math.Max(recovery.Timeline, 2); each <= recovery.HighestTimeline; each++)
+        {
+            placeholders.Add($"{directory}/{Wal.Directory}/{each:X8}.history");
+            Files.WritePrivate(placeholders[^1], Files.Read(placeholders[^1]));
+        }
+
+        try
+        {
+            Start();
+        }
+        catch (CommandException) when (Files.Read(LogFile).Contains("before configured recovery"))
+        {
+            throw new CommandException(
+                ExitCode.Failed, "the archived WAL ends before that target",
+                recovery.Point is null
+                    ? "A file of WAL is damaged, or the repository has failed meanwhile."
+                    : "Check the name. For a point before the newest backup, name an older one "
+                        + "with --backup, and for one of an earlier generation, --generation.",
+                string.Join('\n', Files.Read(LogFile).Split('\n').TakeLast(12)));
+        }
+
+        placeholders.FindAll(path => Files.Find(path)?.Size == 0).ForEach(Files.Delete);
+    }
+
     // Each repetition has one obstacle less, so they come to an end.
     private void Start()
     {
@@ -267,7 +290,7 @@ internal sealed class RestoredCopy(
             ("unix_socket_permissions", "0700"), ("port", "5432"),
             ("max_worker_processes", "0"), ("max_logical_replication_workers", "0"),
             ("max_replication_slots", "100"), ("wal_log_hints", "on"), ("lc_messages", "C"),
-            ("wal_level", control.Field("wal_level setting")),
+            ("wal_level", control.Field("wal_level setting")), ("autovacuum", "off"),
             .. Limits.Select(limit => (limit.Name, control.Field(limit.Label))), .. settings,
         ];
         Files.WritePrivate(

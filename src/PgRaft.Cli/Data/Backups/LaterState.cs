@@ -78,7 +78,9 @@ internal static partial class LaterState
     /// <param name="data">Its data directory.</param>
     /// <param name="timeline">The timeline that it has begun.</param>
     /// <param name="tool">It reads the repository.</param>
-    public static void Take(Session recovered, string data, uint timeline, PgBackRest tool)
+    /// <param name="archive">The path of the database's WAL there.</param>
+    public static void Take(
+        Session recovered, string data, uint timeline, PgBackRest tool, string archive)
     {
         // pgBackRest restores the times of files, so this is when the backup saved the state.
         var files = new ClusterFiles(data);
@@ -89,7 +91,7 @@ internal static partial class LaterState
             Unpack(Convert.FromBase64String((string)row["content"]!), files, since);
         }
 
-        var names = tool.Ask("repo-ls", Catalog.Read(tool).Archive, "--recurse", "--filter=pgraft$")
+        var names = tool.Ask("repo-ls", archive, "--recurse", "--filter=pgraft$")
             .AsObject().Select(entry => Path.GetFileName(entry.Key));
         if (Choose(names, Wal.ReadHistory(data, timeline), since) is { } name)
         {

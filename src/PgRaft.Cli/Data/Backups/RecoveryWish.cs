@@ -12,8 +12,17 @@ internal sealed record RecoveryWish(
 {
     public static readonly RecoveryWish Latest = new(null, null, null, false);
 
+    // This covers the usual archive_timeout, and the heartbeat after it.
+    private static readonly TimeSpan ArchiveDelay = TimeSpan.FromMinutes(2);
+
     /// <summary>See <see cref="Recovery.Typed"/>.</summary>
     public string? Typed { get; init; }
+
+    /// <summary>The name of a history, or <see cref="Histories.Previous"/>.</summary>
+    public string? Generation { get; init; }
+
+    /// <summary>False if the latest data is wanted.</summary>
+    public bool HasTarget => this is not { Time: null, Point: null, Generation: null };
 
     public static RecoveryWish Of(ParseResult given)
     {
@@ -26,11 +35,15 @@ internal sealed record RecoveryWish(
             given.GetValue(BackupOptions.AcceptGap))
         {
             Typed = given.GetValue(BackupOptions.ToTime),
+            Generation = given.GetValue(BackupOptions.OfGeneration)?.Trim().ToLowerInvariant()
+                ?? (given.GetValue(BackupOptions.TakeBack) ? Histories.Previous : null),
         };
         string? problem = wish is { Time: not null, Point: not null }
                 ? "a restore goes to a time or to a restore point"
             : wish.Time > now ? $"{PointInTime.TextOf(wish.Time.Value)} has not come yet"
             : wish.Point is "" ? "the restore point has no name"
+            : given.GetValue(BackupOptions.TakeBack) && wish.Generation != Histories.Previous
+                ? "--back chooses the generation itself"
             : null;
         return problem is null ? wish : throw new CommandException(
             ExitCode.Usage, problem, "Without --to and --to-point, all WAL is restored.");
@@ -50,7 +63,8 @@ internal sealed record RecoveryWish(
             ? (DateTimeOffset?)null
             : DateTimeOffset.Parse(begun.Time, CultureInfo.InvariantCulture);
         if ((AsConfirmed(begun).Time ?? time, Point ?? begun.Point, Label ?? begun.Label)
-            != (time, begun.Point, begun.Label))
+            != (time, begun.Point, begun.Label)
+            || (Generation ?? begun.TypedGeneration) != begun.TypedGeneration)
         {
             throw new CommandException(
                 ExitCode.Refused, $"a restore has not finished, of {begun.Text}",
@@ -59,11 +73,23 @@ internal sealed record RecoveryWish(
         }
     }
 
-    public Recovery In(Catalog catalog) => new(
-        catalog.Choose(Label, Time).Label, catalog.Timeline,
-        Time is { } time ? PointInTime.TextOf(time) : null, Point,
-        AcceptsGap ? null : catalog.LastSegment, catalog.ForkAfterLastSegment)
+    /// <summary>Returns what is to be restored, and the catalog of its database and history.
+    /// </summary>
+    public (Catalog Catalog, Recovery Recovery) In(PgBackRest tool, Output output)
     {
-        Typed = Typed,
-    };
+        (Catalog, Recovery)? Choose(Histories histories) =>
+            Time is { } time && !AcceptsGap && histories.Awaits(time, ArchiveDelay)
+                ? null
+                : histories.Choose(this);
+
+        for (var rest = TimeSpan.FromSeconds(2); ; Wait.Pause(rest))
+        {
+            if (Histories.Ask(Histories.Read(tool, output), output, Choose) is { } chosen)
+            {
+                return chosen;
+            }
+
+            output.Progress("Waiting", "the primary archives that time within two minutes");
+        }
+    }
 }
