@@ -33,6 +33,10 @@ public sealed class BackupInputTests
     [InlineData("20:00 utc", "2026-07-01 20:00:00+00:00")]
     [InlineData("Yesterday 18:00", "2026-07-01 18:00:00+02:00")]
     [InlineData("1h 30 min ago", "2026-07-01 23:00:00+02:00")]
+    [InlineData("2026-03-01 14:05:30.123 WINTER", "2026-03-01 14:05:30.123+01:00")]
+    [InlineData("2025-10-26 02:30 summer", "2025-10-26 02:30:00+02:00")]
+    [InlineData("2025-10-26 02:30 winter", "2025-10-26 02:30:00+01:00")]
+    [InlineData("2026-06-01T14:05:30.123456789Z", "2026-06-01 14:05:30.123456+00:00")]
     public void A_point_in_time_is_repeated_with_its_zone(string text, string repeated) =>
         Assert.Equal(repeated, PointInTime.TextOf(PointInTime.Parse(text, Now, Zone)));
 
@@ -47,6 +51,8 @@ public sealed class BackupInputTests
     [InlineData("2025-10-26 02:30")]
     [InlineData("2026-03-29 02:30")]
     [InlineData("5 ago")]
+    [InlineData("2026-06-01 14:05 winter")]
+    [InlineData("2026-06-01 14:055")]
     public void A_point_that_could_be_another_is_refused(string text) => Assert.Equal(
         ExitCode.Usage,
         Assert.Throws<CommandException>(() => PointInTime.Parse(text, Now, Zone)).Code);

@@ -1,6 +1,7 @@
 // A moment as people type it: 2026-03-01 14:05, with or without seconds and a zone; 14:05;
 // yesterday 18:00; 10 minutes ago. Whatever could mean two moments is refused: 03/01/2026, a zone
-// such as CST, and the hour that occurs twice when the clocks go back.
+// such as CST unless it is this host's, and the hour that occurs twice when the clocks go
+// back.
 // Threading: pure. Failure: CommandException.
 using System.Globalization;
 using System.Text.RegularExpressions;
@@ -22,6 +23,13 @@ internal static partial class PointInTime
             return TimeZoneInfo.ConvertTime(now - Duration.Parse(plain[..^" ago".Length]), zone);
         }
 
+        // PostgreSQL's log names the zone by its abbreviation.
+        string name = plain.Split(' ')[^1];
+        bool Is(string own) => name.All(char.IsAsciiLetter) && name is not ("utc" or "gmt")
+            && name.Equals(own, StringComparison.OrdinalIgnoreCase);
+        bool? isSummer = Is(zone.StandardName) ? false : Is(zone.DaylightName) ? true : null;
+        plain = isSummer is null ? plain : plain[..^name.Length].TrimEnd();
+
         var parts = Parts().Match(plain).Groups;
         var offset = OffsetOf(parts);
         var today = (offset is { } given ? now.UtcDateTime + given
@@ -41,7 +49,18 @@ internal static partial class PointInTime
             throw new CommandException(
                 ExitCode.Usage, $"\"{text}\" is not a point in time",
                 "Write it as '2026-03-01 14:05', '2026-03-01 14:05:30+01', 'yesterday 18:00' or "
-                    + "'10 minutes ago'. A zone is UTC or a number.");
+                    + "'10 minutes ago'. A zone is UTC, a number, or this host's.");
+        }
+
+        if (isSummer is not null)
+        {
+            offset = (zone.IsAmbiguousTime(time)
+                    ? zone.GetAmbiguousTimeOffsets(time) : [zone.GetUtcOffset(time)])
+                .Where(each => zone.IsDaylightSavingTime(new DateTimeOffset(time, each)) == isSummer
+                    && each == (offset ?? each))
+                .Max(each => (TimeSpan?)each) ?? throw new CommandException(
+                    ExitCode.Usage, $"\"{text}\" is not this host's zone on that day",
+                    "Write the zone as a number, such as +01.");
         }
 
         return offset is null && (zone.IsAmbiguousTime(time) || zone.IsInvalidTime(time))
@@ -69,7 +88,7 @@ internal static partial class PointInTime
 
     [GeneratedRegex(
         @"^(?:(?<day>today|yesterday|2[0-9]{3}-[0-9]+-[0-9]+)[ t])?"
-        + "(?<time>[0-9]+:[0-9]+(?::[0-9]+(?:[.,][0-9]+)?)?)"
+        + "(?<time>[0-9]+:[0-9]+(?::[0-9]+(?:[.,][0-9]{1,6})?)?)[0-9]{0,3}"
         + @"(?: ?(?<zone>z|utc|gmt|[+-](?<hours>[0-9]{1,2})(?::?(?<minutes>[0-5][0-9]))?))?\z")]
     private static partial Regex Parts();
 }

@@ -66,7 +66,7 @@ internal sealed class RestoredCopy(
     {
         output.Step("Restore", recovery.Text);
         Files.CreateDirectory(directory);
-        tool.Run(
+        (tool with { Progress = new Estimate(output, "Restore").Show }).Run(
         [
             "restore", $"--pg1-path={directory}", $"--set={recovery.Label}", "--type=none",
             .. Tablespaces.Map(tool, recovery.Label),
@@ -225,7 +225,7 @@ internal sealed class RestoredCopy(
         Configure(
         [
             ("hot_standby", "off"), ("archive_mode", keepsWal ? "on" : "off"),
-            ("restore_command", $"{tool.CommandOfCopy} archive-get %f %p"),
+            ("restore_command", tool.RestoreCommandOfCopy),
             ("recovery_target_timeline", $"{recovery.Timeline}"),
             ("recovery_target_action", "promote"), ("recovery_target_name", recovery.Point),
             ("recovery_target", recovery.LastRecord == 0 ? "immediate" : null),
@@ -244,7 +244,7 @@ internal sealed class RestoredCopy(
 
         try
         {
-            Start();
+            Start(ProgressOf(recovery));
         }
         catch (CommandException) when (Files.Read(LogFile).Contains("before configured recovery"))
         {
@@ -261,12 +261,12 @@ internal sealed class RestoredCopy(
     }
 
     // Each repetition has one obstacle less, so they come to an end.
-    private void Start()
+    private void Start(Func<string, string>? progress = null)
     {
         try
         {
             Control.Start();
-            Wait.For(output, StallLimit, WhyNotReady);
+            Wait.For(output, StallLimit, () => WhyNotReady(progress));
         }
         catch (CommandException)
         {
@@ -276,7 +276,7 @@ internal sealed class RestoredCopy(
                 throw;
             }
 
-            Start();
+            Start(progress);
         }
     }
 
@@ -300,13 +300,27 @@ internal sealed class RestoredCopy(
                     .Select(s => ConfigText.Line(s.Name, s.Value!))));
     }
 
+    // Where a restore point lies is not known, so there is no estimate for one.
+    private Func<string, string> ProgressOf(Recovery recovery)
+    {
+        ulong size = ControlFile.Read(installation, directory)!.SegmentBytes;
+        double? last = recovery.Point is not null ? null
+            : recovery.LastRecord ?? Wal.EndOfSegment(recovery.LastSegment ?? "", size);
+        var (estimate, first) = (new Estimate(output, "Replay"), (ulong?)null);
+        return file => Wal.EndOfSegment(file, size) - size is not { } at ? "recovering"
+            : last - (first ??= at) is > 0 and double all
+                ? $"recovering {file}, {estimate.TextOf(((double)at - first.Value) / all)}"
+                : $"recovering {file}";
+    }
+
     // The log names each file that the recovery has fetched.
-    private string? WhyNotReady()
+    private string? WhyNotReady(Func<string, string>? progress)
     {
         _ = _server.Postmaster ?? throw new CommandException(
             ExitCode.Failed, "the recovery has failed",
             detail: string.Join('\n', Files.Read(LogFile).Split('\n').TakeLast(10)));
+        string file = Files.Read(LogFile).Split("restored log file ")[^1].Split(' ')[0].Trim('"');
         return Files.Read($"{directory}/postmaster.pid").Contains("\nready") ? null
-            : "recovering " + Files.Read(LogFile).Split("restored log file ")[^1].Split(' ')[0];
+            : progress?.Invoke(file) ?? "the copy starts";
     }
 }

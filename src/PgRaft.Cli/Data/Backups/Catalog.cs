@@ -29,6 +29,9 @@ internal sealed record StoredBackup(
     /// <summary>Whether pgBackRest has found pages with a wrong checksum.</summary>
     public bool HasErrors { get; init; }
 
+    /// <summary>The labels of the backups whose files it needs.</summary>
+    public string[] References { get; init; } = [];
+
     /// <summary>The end of a backup is known only in whole seconds.</summary>
     public DateTimeOffset RestorableFrom => Ended.AddSeconds(1);
 }
@@ -143,5 +146,6 @@ internal sealed record Catalog(
         StartLsn = Wal.ParseLsn($"{backup["lsn"]?["start"]}") ?? 0,
         StartSegment = (string?)backup["archive"]?["start"],
         HasErrors = (bool?)backup["error"] == true,
+        References = [.. (backup["reference"]?.AsArray() ?? []).Select(label => (string)label!)],
     };
 }
