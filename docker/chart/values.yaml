@@ -62,7 +62,16 @@ backups:
   # s3://BUCKET/PATH, gs://BUCKET/PATH, azure://CONTAINER/PATH, or a directory below /backups.
   repo: ""
   every: 1d
+  # In place of "every": cron's five fields, such as "30 2 * * *", and their zone (UTC unless it is named).
+  schedule: ""
+  timeZone: ""
   keep: 14d
+  # How often a restore is tested, or "never". A new set-up has 30d.
+  verifyEvery: ""
+  # "on" makes backups parallel that release 1.3 has set up.
+  tuning: ""
+  # Another place, or "none" to end it. The options describe both places, as repo1-... and repo2-...
+  secondRepo: ""
   # A Secret whose key "options" has pgBackRest's options, such as the keys of a bucket.
   optionsSecret: ""
   # A claim that all servers can mount at once. It is mounted at /backups.

@@ -24,8 +24,13 @@ internal sealed partial class Verbs
                 Full,
                 Verb(
                     "setup", "Archive WAL on all servers, and make backups on a schedule.",
-                    [Repo, RepoOptions, Every, Keep, VerifyEvery, Yes, CheckOnly], SetUpBackups,
+                    [
+                        Repo, RepoOptions, Every, Schedule, ScheduleZone, Keep, VerifyEvery,
+                        SecondRepo, SecondRepoOptions, UseTuning, Yes, CheckOnly,
+                    ],
+                    SetUpBackups,
                     "backup setup --repo /mnt/backups/shop",
+                    "backup setup --schedule 02:30 --time-zone Europe/Berlin --keep 6months",
                     "backup setup --repo s3://backups/shop --repo-options s3.conf --keep 30d"),
                 Verb(
                     "list", "List the backups, and how far one can restore.", [Repo, RepoOptions],
@@ -87,7 +92,9 @@ internal sealed partial class Verbs
     {
         var wish = new BackupWish(
             given.GetValue(Repo), given.GetValue(RepoOptions), given.GetValue(Every),
-            given.GetValue(Keep), given.GetValue(VerifyEvery));
+            given.GetValue(Keep), given.GetValue(VerifyEvery), given.GetValue(Schedule),
+            given.GetValue(ScheduleZone), given.GetValue(SecondRepo),
+            given.GetValue(SecondRepoOptions), given.GetValue(UseTuning));
         var change = new PlanChange(wish, output);
         return As(OperationTable.BackupSetup, given, server =>
             new BackupSetup(server, output).Run(change, given.GetValue(Yes)));

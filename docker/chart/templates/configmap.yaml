@@ -36,6 +36,10 @@
 {{- range $key := $keys }}
 {{- with get $given $key }}{{ $_ = set $wish $key . }}{{ end }}
 {{- end }}
+{{- range $key := list "schedule" "timeZone" "verifyEvery" "tuning" "secondRepo" }}
+{{- with get $given $key }}{{ $_ = set $wish (snakecase $key) . }}{{ end }}
+{{- end }}
+{{- if $given.schedule }}{{ $_ = unset $wish "every" }}{{ end }}
 {{- if $given.optionsSecret }}{{ $_ = set $wish "options_file" (printf "%s/%s-options" $secrets $part) }}{{ end }}
 {{- $_ = set $file $part $wish }}
 {{- end }}

@@ -7,7 +7,7 @@
 {{- if and $oldMembers (le (mul 2 $staying) (add $oldMembers $oldWitnesses)) }}
 {{- fail (printf "%d of %d voters would stay, which is no majority. Take fewer away at a time; see kubernetes.md." $staying (add $oldMembers $oldWitnesses)) }}
 {{- end }}
-{{- if and (or (hasPrefix "/" .Values.backups.repo) (hasPrefix "/" .Values.restore.repo)) (not .Values.backups.existingClaim) }}
+{{- if and (or (hasPrefix "/" .Values.backups.repo) (hasPrefix "/" (.Values.backups.secondRepo | default "")) (hasPrefix "/" .Values.restore.repo)) (not .Values.backups.existingClaim) }}
 {{- fail "a repository below /backups needs a volume that all servers share. Name its claim in backups.existingClaim." }}
 {{- end }}
 

@@ -1,6 +1,8 @@
-// Makes one backup of the primary, and records how that has ended.
+// Makes a backup of the primary in each repository, and records how that has ended. Each repository
+// has its own results, so one that fails neither stops nor repeats the backups in the other.
 // Threading: one process on a host, by a lock. Failure: CommandException; pgBackRest continues or
 // removes an unfinished backup at its next run.
+using System.Globalization;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
@@ -16,10 +18,14 @@ internal sealed class BackupRun(LocalServer server)
     public const string Full = "full";
     public const string UnlessAny = "unless-any";
 
-    // After a failed backup, the next attempt is due within ten minutes.
+    public const string ExpireTask = "expire";
+
+    // The arguments are the next time of day, the last backup, the end of the set-up's own time and
+    // the last failure. After that, the next attempt is due within ten minutes.
     private const string Due = """
-        (SELECT coalesce(now() >= coalesce(last_backup_at + every, $1::timestamptz), true)
-            AND coalesce(now() >= failed_at + least(every, '10 min'), true)
+        (SELECT coalesce(
+                now() >= coalesce($1::timestamptz, $2::timestamptz + every, $3::timestamptz), true)
+            AND coalesce(now() >= $4::timestamptz + least(every, '10 min'), true)
         FROM pgraft.backup_plan)
         """;
 
@@ -82,29 +88,54 @@ internal sealed class BackupRun(LocalServer server)
     /// <summary>The work of <see cref="Task"/>. Returns the newest backup as JSON.</summary>
     public string Make(string request)
     {
-        var backup = request == UnlessAny ? FindRecorded() : null;
-        if (backup is null)
+        int[] Wanted() => Choose((plan, repo, local) =>
+            request != UnlessAny || !HasRecorded(plan, repo, local));
+
+        if (Wanted() is not [])
         {
-            using var exclusive = request != UnlessAny ? Lock() : Wait.Get(
-                new(isJson: false), Limit,
-                () => TryLock() ?? throw new CommandException(
-                    ExitCode.Unavailable, "a backup is running"));
-            backup = (request == UnlessAny ? FindRecorded() : null)
-                ?? MakeAndRecord(isFull: request != "").Backups[^1];
+            using var exclusive = request != UnlessAny ? Lock() : AwaitLock();
+            MakeEach(Wanted(), isFull: request != "");
         }
 
-        return BackupReport.JsonOf(backup, isUsable: true).ToJsonString();
+        using var local = OpenOwn();
+        var tool = BackupPlan.Require(server, local).Configure(server, local);
+        return BackupReport.JsonOf(ReadOwn(tool, local).Usable.Last(), isUsable: true)
+            .ToJsonString();
     }
 
     /// <summary>Makes a backup if the schedule asks for one, and no other is running.</summary>
     public void MakeIfDue()
     {
         // The lock is not taken in vain, because a command that meets it is refused.
-        using var exclusive = IsDue() ? TryLock() : null;
-        if (exclusive is not null && IsDue())
+        using var exclusive = Choose(IsDue) is not [] ? TryLock() : null;
+        if (exclusive is not null)
         {
-            MakeAndRecord(isFull: false);
+            MakeEach(Choose(IsDue), isFull: false);
         }
+    }
+
+    /// <summary>The work of <see cref="ExpireTask"/>. pgBackRest applies the retention by itself
+    /// only after a backup, for which a full repository has no room.</summary>
+    public string Expire(string request)
+    {
+        using var exclusive = AwaitLock();
+        using var local = OpenOwn();
+        var plan = BackupPlan.Require(server, local);
+        foreach (int repo in plan.Repos.Where(repo => HasRecorded(plan, repo, local)))
+        {
+            var tool = plan.Configure(server, local) with { Repo = repo };
+            RequireOwnHistory(Catalog.Read(tool), TimelineOf(local));
+            tool.Run("expire");
+
+            // A later time is that after a gap in the archive, which is still there.
+            var first = ReadOwn(tool, local).Usable.First().Ended.AddSeconds(1);
+            if (TimeOf(local, repo, "restorable_from") < first)
+            {
+                PlanStore.Of(local).Note((Column(repo, "restorable_from"), $"{first:O}"));
+            }
+        }
+
+        return "expired";
     }
 
     /// <summary>Takes the lock that keeps other backups from starting on this host.</summary>
@@ -155,12 +186,36 @@ internal sealed class BackupRun(LocalServer server)
         }
     }
 
-    private bool IsDue()
+    private static string Column(int repo, string name) => repo == 1 ? name : $"second_{name}";
+
+    private static DateTimeOffset? TimeOf(Session local, int repo, string column) =>
+        PlanStore.Of(local).ReadShown()?[Column(repo, column)] is { } time
+            ? DateTimeOffset.Parse($"{time}", CultureInfo.InvariantCulture)
+            : null;
+
+    private static uint TimelineOf(Session local) =>
+        Wal.TimelineOf((string)local.Value("pg_walfile_name(pg_current_wal_lsn())")!)!.Value;
+
+    private static Catalog ReadOwn(PgBackRest tool, Session local) => Catalog.Read(tool);
+
+    private int[] Choose(Func<BackupPlan, int, Session, bool> isWanted)
     {
         using var local = OpenOwn();
-        BackupPlan.Require(server, local);
+        var plan = BackupPlan.Require(server, local);
+        return [.. plan.Repos.Where(repo => isWanted(plan, repo, local))];
+    }
+
+    // A host that does not know the schedule's time zone keeps to its longest pause.
+    private bool IsDue(BackupPlan plan, int repo, Session local)
+    {
         RevokeLeftovers(local);
-        return local.IsTrue(Due, PlanStore.Of(local).ReadNotBefore());
+        var last = TimeOf(local, repo, "last_backup_at");
+        DateTimeOffset?[] times =
+        [
+            last is null ? null : plan.Schedule?.After(last.Value), last,
+            TimeOf(local, 1, PlanStore.NotBefore), TimeOf(local, repo, "failed_at"),
+        ];
+        return local.IsTrue(Due, [.. times.Select(time => time is null ? null : $"{time:O}")]);
     }
 
     // A backup that was killed leaves its grants, and so does the restore of a backup.
@@ -173,28 +228,48 @@ internal sealed class BackupRun(LocalServer server)
         }
     }
 
-    private StoredBackup? FindRecorded()
+    private bool HasRecorded(BackupPlan plan, int repo, Session local) =>
+        TimeOf(local, repo, "last_backup_at") is not null
+        && ReadOwn(plan.Configure(server, local) with { Repo = repo }, local).Usable.Any();
+
+    // The caller holds the lock.
+    private void MakeEach(int[] repos, bool isFull)
     {
-        using var local = OpenOwn();
-        var tool = BackupPlan.Require(server, local).Configure(server, local);
-        return local.IsTrue(BackupReport.HasNone)
-            ? null
-            : Catalog.Read(tool).Usable.LastOrDefault();
+        List<string> outcomes = [];
+        CommandException? failure = null;
+        foreach (int repo in repos)
+        {
+            string subject = $"the backup in the {(repo == 1 ? "first" : "second")} repository";
+            try
+            {
+                MakeAndRecord(repo, isFull);
+                outcomes.Add($"{subject} is complete");
+            }
+            catch (Exception e) when (repos is not [1] && e is CommandException or IOException)
+            {
+                failure ??= CommandException.From(e);
+                outcomes.Add($"{subject} has failed: {e.Message}");
+            }
+        }
+
+        if (failure is not null)
+        {
+            throw new CommandException(failure.Code, string.Join("; ", outcomes), failure.Hint);
+        }
     }
 
-    // Returns what the repository contains afterwards. The caller holds the lock.
-    private Catalog MakeAndRecord(bool isFull)
+    private void MakeAndRecord(int repo, bool isFull)
     {
         var local = OpenOwn();
         var files = new ClusterFiles(server.Data);
         string? password = HostLogin.IsSuperuser(local) ? null : Files.Read(server.PasswordFile);
         try
         {
-            var tool = BackupPlan.Require(server, local).Configure(server, local);
+            var plan = BackupPlan.Require(server, local);
+            var tool = plan.Configure(server, local) with { Repo = repo };
             var origin = Origin.Ask(local);
             var before = Catalog.Read(tool);
-            uint? timeline =
-                Wal.TimelineOf((string)local.Value("pg_walfile_name(pg_current_wal_lsn())")!);
+            uint timeline = TimelineOf(local);
             RequireOwnHistory(before, timeline);
             ArchiveHistory(before, timeline, tool);
             files.Write(local);
@@ -206,20 +281,19 @@ internal sealed class BackupRun(LocalServer server)
             tool.Run(["backup", $"--type={(isFull ? "full" : "incr")}", .. origin.Arguments]);
             var catalog = Catalog.Read(tool);
             Record(
-                ("last_backup_at", PlanStore.Now), ("failed_at", null), ("failure", null),
+                repo, ("last_backup_at", PlanStore.Now), ("failed_at", null), ("failure", null),
                 ("restorable_from", $"{catalog.Usable.First().Ended.AddSeconds(1):O}"));
-            return catalog;
         }
         catch (CommandException e)
             when (password is not null && password != Files.Read(server.PasswordFile))
         {
             string cause = $"\"pgraft rotate\" has ended the backup's login: {e.Message}";
-            TryRecordFailure(cause);
+            TryRecordFailure(repo, cause);
             throw new CommandException(e.Code, cause, "Run \"pgraft backup\" after the rotation.");
         }
         catch (Exception e) when (e is CommandException or IOException)
         {
-            TryRecordFailure(e.Message);
+            TryRecordFailure(repo, e.Message);
             throw;
         }
         finally
@@ -249,11 +323,29 @@ internal sealed class BackupRun(LocalServer server)
     private void ArchiveHistory(Catalog catalog, uint? own, PgBackRest tool)
     {
         string file = $"{server.Data}/{Wal.Directory}/{own:X8}.history";
-        if ((catalog.Timeline != own || catalog.History is []) && Files.Exists(file))
+        bool HasHistory() =>
+            tool.Ask("repo-ls", catalog.Archive).AsObject().ContainsKey(Path.GetFileName(file));
+
+        if (Files.Exists(file) && !HasHistory())
         {
-            tool.Run("archive-push", file);
+            try
+            {
+                tool.Run("archive-push", file);
+            }
+            catch (CommandException)
+            {
+                // The command also fails if only the other repository is down.
+                if (!HasHistory())
+                {
+                    throw;
+                }
+            }
         }
     }
+
+    private FileStream AwaitLock() => Wait.Get(
+        new(isJson: false), Limit,
+        () => TryLock() ?? throw new CommandException(ExitCode.Unavailable, "a backup is running"));
 
     private FileStream? TryLock()
     {
@@ -264,11 +356,11 @@ internal sealed class BackupRun(LocalServer server)
 
     // A server that is no longer the primary does not record the failure. The new primary then
     // finds that the backup is still due.
-    private void TryRecordFailure(string cause)
+    private void TryRecordFailure(int repo, string cause)
     {
         try
         {
-            Record(("failed_at", PlanStore.Now), ("failure", cause));
+            Record(repo, ("failed_at", PlanStore.Now), ("failure", cause));
         }
         catch (CommandException)
         {
@@ -276,10 +368,14 @@ internal sealed class BackupRun(LocalServer server)
         }
     }
 
-    private void Record(params (string, string?)[] results)
+    private void Record(int repo, params (string Name, string? Value)[] results)
     {
         using var local = OpenOwn();
-        PlanStore.Of(local).Note([.. results, (PlanStore.NotBefore, null)]);
+        PlanStore.Of(local).Note(
+        [
+            .. results.Select(result => (Column(repo, result.Name), result.Value)),
+            (PlanStore.NotBefore, null),
+        ]);
         AllowBackup(local, false);
     }
 }

@@ -17,6 +17,21 @@ internal static class BackupOptions
     public static readonly Option<string> Every = Text(
         "--every", "TIME", "How often a backup is made. Default: 1d.");
 
+    public static readonly Option<string> Schedule = Text(
+        "--schedule", "CRON", "In place of --every: a time such as 02:30, or '30 2 * * 1-5'.");
+
+    public static readonly Option<string> ScheduleZone = Text(
+        "--time-zone", "NAME", "That of --schedule, such as Europe/Berlin. Default: this host's.");
+
+    public static readonly Option<string> SecondRepo = Text(
+        "--second-repo", "PLACE", "Another repository that gets all WAL and backups, or none.");
+
+    public static readonly Option<string> SecondRepoOptions = Text(
+        "--second-repo-options", "FILE", "Like --repo-options, for the second repository.");
+
+    public static readonly Option<string> UseTuning = Text(
+        "--tuning", "on|off", "Archive and back up in parallel. Default: on for a new set-up.");
+
     public static readonly Option<string> Keep = Text(
         "--keep", "TIME", "How far back one can restore, such as 8w or 6months. Default: 14d.");
 

@@ -33,15 +33,18 @@ internal sealed class BackupEnd(LocalServer server, Output output)
         using var local = BackupSetup.OpenMember(cluster, primary);
         string place =
             (string?)BackupReport.Read(primary)?["repository"] ?? throw BackupPlan.NotSetUp();
+        string places = PlanStore.Of(local).ReadShown()?["second_repository"] is { } second
+            ? $"{place} and {second}"
+            : place;
         BackupRun.OnPrimary(cluster, IdleTask, "", RequireIdle);
-        output.Confirm($"No later commit can be restored from {place}. Continue?", isConfirmed);
+        output.Confirm($"No later commit can be restored from {places}. Continue?", isConfirmed);
         Runner.Complete(
             output,
             new("Unsetting", () => StopArchiving(cluster, primary, local)),
             new("Forgetting", () => PlanStore.Of(local).Delete()));
         output.Result(
             new JsonObject { ["ended"] = place },
-            $"Backups have ended. Those in {place} stay until you delete them.");
+            $"Backups have ended. Those in {places} stay until you delete them.");
         return ExitCode.Done;
     }
 

@@ -1,8 +1,8 @@
 // pgraft backup setup: gives all servers a repository, and makes the first backup.
 //
-// Nothing is archived until every server has shown that it reaches the repository, because an
+// A repository counts only when every server has worked with it (PlanTrial.cs), because an
 // archive_command that fails fills the disk. Each step looks at what is there, so the command can
-// be run again, also to change the schedule.
+// be run again, also to change the plan.
 // Threading: one thread, on any member's host. Failure: CommandException.
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
@@ -27,35 +27,33 @@ internal sealed class BackupSetup(LocalServer server, Output output)
 
     private readonly ClusterAccess _cluster = new(server, output);
 
+    /// <param name="Plan">The plan that is to count.</param>
+    /// <param name="Before">The present plan, or null.</param>
+    /// <param name="Trials">The repositories that the servers must try.</param>
+    /// <param name="Deletes">Whether the user was told of backups that are deleted.</param>
+    /// <param name="PrimaryId">The node id of the present primary.</param>
+    private sealed record Prepared(
+        BackupPlan Plan, BackupPlan? Before, List<(RepositoryPlace Place, bool IsNew)> Trials,
+        bool Deletes, string PrimaryId);
+
     public ExitCode Run(PlanChange change, bool isConfirmed)
     {
-        BackupPlan plan;
-        string primaryId;
-        using (var primary = _cluster.OpenPrimary())
-        using (var local = OpenMember(_cluster, primary))
-        {
-            RequireFit(local);
-            plan = change.Apply(
-                BackupPlan.Read(server, local), PgBackRest.Find(), PlanTable.Exists(local));
-            primaryId = Setting(primary, "pgraft.node_id");
-            if (output.IsRehearsal)
-            {
-                output.Step("Plan", $"backups in {plan.Place.Name}, kept for {plan.KeepDays} days");
-            }
-
-            output.Confirm(
-                "To begin archiving, the servers restart in turn, with two switchovers. Continue?",
-                isConfirmed || IsArchiving(primary));
-        }
-
+        var (plan, before, trials, deletes, primaryId) = Prepare(change, isConfirmed);
         var tool = PgBackRest.Of(server, plan.Program);
+        var trial = new PlanTrial(server, output);
         Runner.Complete(
             output,
-            new("Storing", () => SendPlan(plan)),
-            new("Reaching", RequireReach)
+            new("Storing", () =>
+            {
+                trials.ForEach(each => trial.Run(plan.With(each.Place), each.IsNew));
+                SendPlan(plan);
+            }),
+            new("Reaching", trials is [] ? Step.Nothing : () => RequireReach(trial, before))
             {
                 Advice = () => "Correct that, and run the same command again.",
             },
+            new("Expiring", deletes ? Expire : Step.Nothing),
+            new("Reading", () => ReadBack(deletes)),
             new("Archiving", () => Archive(tool)),
             new("Restarting", () => Restart(primaryId)),
             new("Copying", BackUp),
@@ -67,8 +65,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
     public string Store(string request)
     {
         var (run, keys) = (new BackupRun(server), PlanKeys.In(server.Home));
-        var plan = BackupPlan.Open(request, keys) ?? throw new CommandException(
-            ExitCode.Refused, "the plan was not sealed with this cluster's secret");
+        var plan = BackupPlan.Open(request, keys) ?? throw PlanTrial.NotSealed();
         using var exclusive = run.Lock();
         using var local = run.OpenOwn();
         CreateStanza(plan, local);
@@ -128,10 +125,80 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         }
     }
 
-    private void SendPlan(BackupPlan plan)
+    // A change of the times or the retention alone writes no trial, so that it can free a full
+    // repository. A command that changes nothing continues an earlier one, or asks for a trial.
+    private static bool NeedsTrial(RepositoryPlace place, BackupPlan plan, BackupPlan? before) =>
+        before is null || plan == before || !before.Places.Contains(place)
+        || (plan.Program, plan.IsTuned) != (before.Program, before.IsTuned)
+        || (plan.Schedule is { } schedule && schedule.Zone != before.Schedule?.Zone);
+
+    // Only reads, and ends with the question.
+    private Prepared Prepare(PlanChange change, bool isConfirmed)
     {
+        using var primary = _cluster.OpenPrimary();
+        using var local = OpenMember(_cluster, primary);
+        RequireFit(local);
+        var before = BackupPlan.Read(server, local);
+        var plan = change.Apply(before, PgBackRest.Find(), PlanTable.Exists(local));
+        var working = PgBackRest.IsIn(Setting(primary, "archive_command")) ? before : null;
+        List<(RepositoryPlace, bool)> trials = [];
+        bool deletes = false;
+        foreach (var place in plan.Places)
+        {
+            output.Step("Plan", $"backups in {place.Location}, kept for {Days(plan.KeepDays)}");
+            using var view = new RepositoryView(
+                plan.With(place), server, local, output.IsRehearsal ? "preview" : "view");
+            bool isKnown = before?.Places.Any(place.IsAt) == true;
+            trials.AddRange(NeedsTrial(place, plan, working) ? [(place, view.IsNew)] : []);
+            if (view.DescribeLoss() is { } loss && (!isKnown || change.KeepDays is not null))
+            {
+                output.Step("Deletes", loss);
+                deletes = true;
+            }
+        }
+
+        string question = (deletes ? "Those backups are deleted for good. "
+                : plan.KeepDays < before?.KeepDays
+                ? $"The retention falls from {Days(before.KeepDays)} to {Days(plan.KeepDays)}, "
+                    + "which deletes no backup yet. "
+                : "")
+            + (IsArchiving(primary)
+                ? ""
+                : "To begin archiving, the servers restart in turn, with two switchovers. ");
+        string primaryId = Setting(primary, "pgraft.node_id");
+        output.Confirm($"{question}Continue?", isConfirmed || question == "");
+        return new(plan, before, trials, deletes, primaryId);
+
+        static string Days(int count) => BackupPeriod.TextOf(count * 86_400.0);
+    }
+
+    private void SendPlan(BackupPlan plan) =>
         BackupRun.OnPrimary(_cluster, StoreTask, plan.Seal(PlanKeys.In(server.Home)), Store);
-        output.Step("Repo", $"{plan.Place.Name}, for {plan.KeepDays} days");
+
+    private void Expire() =>
+        BackupRun.OnPrimary(_cluster, BackupRun.ExpireTask, "", new BackupRun(server).Expire);
+
+    // Shows the plan that the cluster has stored, as pgBackRest understands it.
+    private void ReadBack(bool hasExpired)
+    {
+        using var local = HostLogin.Open(server);
+        var plan = BackupPlan.Require(server, local);
+        plan.Configure(server, local);
+        foreach (var place in plan.Places)
+        {
+            using var view = new RepositoryView(plan.With(place), server, local, "view");
+            output.Step(place == plan.Place ? "Repo" : "Second", view.Describe());
+            if (hasExpired && view.DescribeLoss() is not null)
+            {
+                output.Step("Warning", "older backups stay until a later backup deletes them");
+            }
+        }
+
+        output.Step("Schedule", plan.Schedule is { } schedule
+            ? $"{schedule.Cron} in {schedule.Zone}; next at "
+                + TextTable.Time(schedule.After(DateTimeOffset.UtcNow))
+            : "every " + BackupPeriod.TextOf(
+                (double)local.Value("extract(epoch FROM $1::interval)::float8", plan.Every)!));
     }
 
     // This uses a temporary configuration, so that a mistake does not disturb an archive that
@@ -149,36 +216,26 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         }
     }
 
-    // Checks that every server reaches the repository. Read replicas are left out, because they
-    // never archive, and may be delayed by hours.
-    private void RequireReach()
+    // With the extension's version 1.3, standbys can try only a plan that is stored. If that fails,
+    // the earlier plan is stored again.
+    private void RequireReach(PlanTrial trial, BackupPlan? before)
     {
-        using var primary = _cluster.OpenPrimary();
-        string lsn = (string)primary.Value("pg_current_wal_lsn()")!;
-        foreach (var member in _cluster.Members(primary)
-            .Where(m => m.Role is not ("witness" or "replica")))
+        try
         {
-            string? problem = Wait.Get(output, StallLimit, () =>
-            {
-                using var session = _cluster.Login!.Open(
-                    member.Server ?? throw Lags(member),
-                    Session.Patient);
-                return session.IsTrue(
-                    "pg_is_in_recovery() AND pg_last_wal_replay_lsn() < $1::pg_lsn", lsn)
-                    ? throw Lags(member)
-                    : (string?)session.Value("pgraft.try_repository()");
-            });
-            output.Step("Repo", problem is null
-                ? $"node {member.NodeId} reaches it"
-                : throw new CommandException(
-                    ExitCode.Unfinished, $"node {member.NodeId} does not reach the repository",
-                    "Every server's host needs pgBackRest, and the same repository: a directory "
-                        + "must be shared.",
-                    problem));
+            trial.RequireReach();
         }
+        catch (CommandException e) when (before is not null)
+        {
+            using var local = HostLogin.Open(server);
+            if (!PlanTable.Exists(local))
+            {
+                throw e.With(e.Code, "The new plan has passed its trial, and counts.");
+            }
 
-        static CommandException Lags(MemberRow member) =>
-            new(ExitCode.Unavailable, $"node {member.NodeId} has not caught up");
+            SendPlan(before);
+            before.Configure(server, local);
+            throw e.With(e.Code, $"Backups continue in {before.Place.Location}.");
+        }
     }
 
     // The user's own archive_command stays, and so does its restore_command: pgraft uses that to
@@ -247,6 +304,12 @@ internal sealed class BackupSetup(LocalServer server, Output output)
             if (primary.IsTrue(BackupReport.HasNone))
             {
                 output.Step("Backup", "the first one; clients are not held up");
+            }
+            else if (!PlanTable.Exists(primary) && PlanStore.Of(primary).ReadShown() is { } shown
+                && shown["second_repository"] is { } second
+                && shown["second_last_backup_at"] is null)
+            {
+                output.Step("Backup", $"the first one in {second}; clients are not held up");
             }
         }
 

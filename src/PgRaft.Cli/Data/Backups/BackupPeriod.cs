@@ -27,6 +27,16 @@ internal static partial class BackupPeriod
         ? null
         : Duration.ToSql(Parse("--verify-every", text, mayBeMinutes: false, (30, 365)));
 
+    /// <summary>Writes the unit out, so that the user sees how a time was understood.</summary>
+    public static string TextOf(double seconds)
+    {
+        var (count, unit) = seconds % 86_400 == 0 ? (seconds / 86_400, "day")
+            : seconds % 3600 == 0 ? (seconds / 3600, "hour")
+            : seconds % 60 == 0 ? (seconds / 60, "minute")
+            : (seconds, "second");
+        return count == 1 ? $"1 {unit}" : $"{count} {unit}s";
+    }
+
     public static bool IsNone(string? text) =>
         text?.Trim().ToLowerInvariant() is "none" or "never" or "off";
 

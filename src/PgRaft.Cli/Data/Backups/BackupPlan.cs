@@ -75,6 +75,9 @@ internal sealed record BackupPlan(RepositoryPlace Place, string Program, string 
         IsTuned = (bool?)shown?["is_tuned"] ?? false,
     };
 
+    /// <summary>The same plan with only that repository.</summary>
+    public BackupPlan With(RepositoryPlace place) => this with { Place = place, Second = null };
+
     public string Seal(PlanKeys keys) => keys.Seal(ToJson().ToJsonString());
 
     /// <summary>The result has the repositories' keys.</summary>
@@ -102,13 +105,13 @@ internal sealed record BackupPlan(RepositoryPlace Place, string Program, string 
         // A member that has started without a majority may still see an earlier plan.
         if (tool.Options is null || PlanStore.IsInformed(local))
         {
-            tool.Configure(Place.Options, $"""
-                repo1-retention-full-type=time
-                repo1-retention-full={KeepDays}
-                pg1-path={server.Data}
-                pg1-port={local.Server.Port}
-
-                """);
+            string retention = string.Concat(Repos.Select(repo =>
+                $"repo{repo}-retention-full-type=time\nrepo{repo}-retention-full={KeepDays}\n"));
+            tool.Configure(
+                Place.Options,
+                $"{Second?.AsSecond()}{retention}pg1-path={server.Data}\n"
+                    + $"pg1-port={local.Server.Port}\n",
+                IsTuned);
         }
 
         return tool with { Login = HostLogin.VariablesOf(local, server) };

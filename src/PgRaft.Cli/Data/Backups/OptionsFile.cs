@@ -45,7 +45,7 @@ internal enum Verdict
 
 internal sealed record Remark(OptionLine Line, Verdict Verdict, string Reason);
 
-internal sealed partial class OptionsFile
+internal sealed partial record OptionsFile
 {
     private const string Global = "global";
     private const int MostBytes = 65_536;
@@ -78,10 +78,14 @@ internal sealed partial class OptionsFile
         using var reader = file is null ? TextReader.Null : new StreamReader(file);
         char[] text = new char[MostBytes + 1];
         return reader.ReadBlock(text) is var length and <= MostBytes
-            ? new(new string(text, 0, length))
+            ? new OptionsFile(new string(text, 0, length))
             : throw new CommandException(
                 ExitCode.Usage, $"\"{file}\" has more than 64 kB", "Check --repo-options.");
     }
+
+    /// <summary>pgBackRest has only one value of the options that are not a repository's, and the
+    /// first repository's file gives it.</summary>
+    public bool IsOfSecond { get; init; }
 
     public bool HasSeveralRepositories => Repositories.Length > 1;
 
@@ -134,13 +138,15 @@ internal sealed partial class OptionsFile
                         + string.Concat(section.Select(line => $"{line.Name}={line.Value}\n"))));
     }
 
-    private static Remark? Exclude(OptionLine line, string? repo, bool hasStanzas)
+    private Remark? Exclude(OptionLine line, string? repo, bool hasStanzas)
     {
         Remark LeftOut(string reason) => new(line, Verdict.LeftOut, reason);
         Remark Wrong(string reason) => new(line, Verdict.Wrong, reason);
 
         return line.Name == "" ? Wrong("this is neither NAME=VALUE nor a [section]")
             : OfRetention().IsMatch(line.Name) ? LeftOut("--keep sets the retention")
+            : line.Name is "archive-push-queue-max" or "archive-queue-max"
+                ? LeftOut("it would drop WAL unnoticed; see --archive-overflow")
             : OfPgraft().IsMatch(line.Name)
                 ? LeftOut("pgraft decides about servers, working files and recovery")
             : line.Repo is not null && repo is null
@@ -150,6 +156,8 @@ internal sealed partial class OptionsFile
                 ? Wrong("the file has several stanzas; keep only this cluster's")
             : line is { Repo: not null, Command: not "" } && !OfLayout().IsMatch(line.Name)
                 ? Wrong("all commands must use the same repository; move this to [global]")
+            : IsOfSecond && line is { Repo: null } or { Command: not "" }
+                ? LeftOut("only --repo-options sets this")
             : null;
     }
 

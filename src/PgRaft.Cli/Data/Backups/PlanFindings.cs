@@ -32,5 +32,13 @@ internal static class PlanFindings
                     + "repo1-cipher-type=aes-256-cbc. Or give it the options without a passphrase.",
                 "backup_encryption");
         }
+
+        if (record is not null && $"{record["is_tuned"]}" != "true")
+        {
+            yield return FindingRow.Of(
+                id, "notice", "backup", "archiving and backups do not use pgraft's tuning",
+                "\"pgraft backup setup --tuning on\" makes them parallel, without a restart.",
+                "backup_tuning");
+        }
     }
 }

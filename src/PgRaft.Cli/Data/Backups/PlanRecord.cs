@@ -44,8 +44,6 @@ internal sealed class PlanRecord(Session session) : PlanStore
 
     public override BackupPlan? Read(PlanKeys keys) => PlanOf(Find(), keys);
 
-    public override string? ReadNotBefore() => (string?)Find()?[NotBefore];
-
     public override JsonNode? ReadShown() => Find();
 
     public override void Save(BackupPlan plan, PlanKeys keys) => Change(old =>

@@ -13,7 +13,7 @@ internal abstract class PlanStore
     /// the first backup while the set-up still restarts servers.</summary>
     public const string NotBefore = "not_before";
 
-    protected const string IsReplica =
+    public const string IsReplica =
         "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0";
 
     protected const string HasQuorum = "(SELECT quorum FROM pgraft.health)";
@@ -45,8 +45,6 @@ internal abstract class PlanStore
     public abstract void Note(params (string Column, string? Value)[] results);
 
     public abstract void Delete();
-
-    public virtual string? ReadNotBefore() => null;
 
     /// <summary>Forgets the last backup, so that a new one is due at once.</summary>
     public void MakeDue() => Note(

@@ -33,7 +33,7 @@ internal sealed partial record RepositoryPlace(string Name, string Options)
         new(ExitCode.Usage, $"{option}-options needs {option}", "Name the repository too.");
 
     public static RepositoryPlace Parse(string place, string fileText) =>
-        Parse(place, new(fileText), isForWriting: true, output: null);
+        Parse(place, new OptionsFile(fileText), isForWriting: true, output: null);
 
     /// <param name="place">A directory, or a bucket with a path.</param>
     /// <param name="file">The user's own options.</param>
