@@ -81,6 +81,9 @@ backups:
 restore:
   repo: ""
   to: ""
+  # separate: a second cluster, which only reads that repository. take-over: the old cluster is gone.
+  # Without it, the cluster is separate if backups.repo is another place, or the old one still writes.
+  mode: ""
   optionsSecret: ""
 
 # preferred: voters share a node or a zone if they must. required: they rather stay pending.

@@ -51,9 +51,11 @@ internal sealed partial class Verbs
                 Repo, RepoOptions, ToTime, ToPoint, Label, AsCopy, AcceptGap, .. OfMember, Port,
                 Allow, AuthorityFile, Replace, CheckOnly,
                 OfGeneration, TakeBack,
+                Separate, TakeOver, Name,
             ],
             RestoreBackup,
             "restore --repo /mnt/backups/shop", "restore --to '2026-03-01 14:05'",
+            "restore --separate --name staging --repo /mnt/backups/shop",
             "restore --copy -D /var/lib/postgresql/copy --to '10 minutes ago'"),
         Verb(
             "recover", "Continue with this server alone, if the majority will not return.",
@@ -125,9 +127,9 @@ internal sealed partial class Verbs
     private ExitCode RestoreBackup(ParseResult given)
     {
         var (place, wish) = (PlaceOf(given), RecoveryWish.Of(given));
-        if (!given.GetValue(AsCopy))
+        if (RestorePurposes.Of(given) is var purpose and not RestorePurpose.Copy)
         {
-            return Restore.Run(SetupOptions.Of(given), Member(given), output, place, wish);
+            return Restore.Run(SetupOptions.Of(given), Member(given), output, place, wish, purpose);
         }
 
         if (output.IsRehearsal)

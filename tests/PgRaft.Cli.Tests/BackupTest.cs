@@ -101,6 +101,6 @@ public abstract class BackupTest : ProgramTest
         return site;
     }
 
-    private protected string[] RestoreOn(Site site) =>
-        ["restore", "--repo", Repo, .. site.Init[1..]];
+    private protected string[] RestoreOn(Site site, string purpose = "--take-over") =>
+        ["restore", purpose, "--repo", Repo, .. site.Init[1..]];
 }

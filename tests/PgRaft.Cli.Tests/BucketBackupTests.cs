@@ -120,7 +120,7 @@ public sealed class BucketBackupTests : BackupTest
         var listed = await spare.JsonAsync(["backup", "list", .. repo]);
         Assert.Equal(2, listed["backups"]!.AsArray().Count);
         string printed = await spare.ExpectAsync(
-            0, "this server alone", ["restore", .. repo, .. spare.Init[1..]]);
+            0, "this server alone", ["restore", "--take-over", .. repo, .. spare.Init[1..]]);
 
         await InsertAsync(spare, 4);
         Assert.Equal("1 2 3 4", await RowsAsync(spare));

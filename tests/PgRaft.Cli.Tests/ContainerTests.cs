@@ -57,6 +57,36 @@ public sealed class ContainerTests : ProgramTest
         Assert.Equal("7", await first.SqlAsync("TABLE t"));
     }
 
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task A_container_begins_from_the_backups_of_a_running_cluster_and_only_reads()
+    {
+        await PrepareAsync();
+        File.Copy(BackupToolTests.Program, $"{_shared}/pgbackrest");
+        var (production, staging) = (_sites[0], _sites[1]);
+        _options = ["-c", "archive_mode=on", "-k", ".., @pgraft"];
+        foreach (var site in (Site[])[production, staging])
+        {
+            string repo = $"{_shared}/{NameOf(site)}";
+            File.WriteAllText($"{repo}.json", $$"""
+                {"backups": {"repo": "{{repo}}"}, "members": ["{{site.Address}}"]}
+                """);
+            _variables =
+            [
+                Secret, $"PGRAFT_CLUSTER_FILE={repo}.json",
+                $"PGRAFT_RESTORE_REPO={(site == staging ? $"{_shared}/{NameOf(production)}" : "")}",
+            ];
+            Start(site);
+            await AwaitSqlAsync(
+                "SELECT repository FROM pgraft.backup_plan WHERE last_backup_at < now()", repo,
+                site);
+        }
+
+        Assert.Contains("it is a separate cluster", Log(staging));
+        Assert.Empty(Directory.GetFiles(
+            $"{_shared}/{NameOf(production)}", "00*.history", SearchOption.AllDirectories));
+    }
+
     // Docker forgets the name of a container that has ended, and asks the host's name server.
     [Fact]
     [Trait("Category", "slow")]

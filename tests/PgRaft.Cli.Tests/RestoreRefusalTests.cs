@@ -72,6 +72,9 @@ public sealed class RestoreRefusalTests : LivedInTest
     {
         const string Newer = "is newer than the backup";
         var site = await StartWithBackupAsync();
+
+        // This keeps away the backup that a new tablespace makes due.
+        using var held = File.Open($"{site.Home}/pgbackrest/backup.lock", FileMode.Open);
         string space = await TestRun.NewDirectoryAsync("space");
         await site.SqlAsync($"CREATE TABLESPACE space LOCATION '{space}'");
         await ArchiveAsync(site);

@@ -28,8 +28,12 @@ public sealed class RestoreTests : LivedInTest
         await spare.ExpectAsync(3, "members of that cluster still run", RestoreOn(spare));
         Assert.False(Directory.Exists(spare.Home));
         await Task.WhenAll(sites.Select(site => site.CrashAsync()));
-        var invitation = await spare.JsonAsync(RestoreOn(spare));
 
+        // No option says that the cluster is gone, so the repository has to show it.
+        spare.Deadline += Commands.RepositoryWatch.Silence;
+        var invitation = await spare.JsonAsync(RestoreOn(spare, "--yes"));
+
+        Assert.Equal(Repo, await spare.SqlAsync("SELECT repository FROM pgraft.backup_plan"));
         await InsertAsync(spare, 3);
         Assert.Equal("1 2 3", await RowsAsync(spare));
         Assert.Equal("7MB|77s|34603008|green|1", await spare.SqlAsync("""
@@ -206,7 +210,7 @@ public sealed class RestoreTests : LivedInTest
         await sites[0].CrashAsync();
         Directory.Delete(sites[0].Data, recursive: true);
 
-        await sites[0].ExpectAsync(0, "this server alone", "restore");
+        await sites[0].ExpectAsync(0, "this server alone", "restore", "--take-over");
 
         await InsertAsync(sites[0], 2);
         Assert.Equal("1 2", await RowsAsync(sites[0]));

@@ -88,7 +88,8 @@ with_pgbackrest()
 
 with_pgraft()
 {
-    program restore --repo "$dir/repo" --address 127.0.0.1 --port "$port" --raft-port "$(free_port)"
+    program restore --take-over --repo "$dir/repo" \
+        --address 127.0.0.1 --port "$port" --raft-port "$(free_port)"
 }
 
 # function: prints its seconds. A restore by pgraft writes to the repository, so each gets a copy.

@@ -29,7 +29,7 @@
 {{- $_ = set $file "settings" $settings }}
 {{- $_ = set $file "login_rules" (prepend (.Values.loginRules | default (list "host all all all scram-sha-256")) "local all all trust") }}
 {{- $_ = set $file "application" (merge (dict "password_file" (print $secrets "/app-password")) .Values.application) }}
-{{- range $part, $keys := dict "backups" (list "repo" "every" "keep") "restore" (list "repo" "to") }}
+{{- range $part, $keys := dict "backups" (list "repo" "every" "keep") "restore" (list "repo" "to" "mode") }}
 {{- $given := get $.Values $part }}
 {{- if $given.repo }}
 {{- $wish := dict }}

@@ -2,6 +2,7 @@
 // (shim/sql/jobs.c), so the schedules need neither a timer of the system nor root.
 // Threading: see JobRunner. Failure: a job throws, and its result has the message.
 using System.Diagnostics;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
@@ -65,6 +66,11 @@ internal static class JobTable
             new("backup-plan", Minute, 2 * Minute, () => backups.IsSetUp || files.HasFigures,
                 () => files.SetFigures(backups.Follow())),
             new("state-copy", Minute, 5 * Minute, () => copy.IsNeeded, () => copy.Renew(output)),
+            new("backup-heartbeat", Minute / 2, 2 * Minute, backups.IsArchiving,
+                () => OtherWriters.Watch(server, () => files.SetFigures(backups.Follow())))
+            {
+                IsDetached = true,
+            },
         ];
     }
 

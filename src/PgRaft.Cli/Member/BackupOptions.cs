@@ -65,6 +65,16 @@ internal static class BackupOptions
         Description = "Make a single server in -D, which archives nothing and contacts no host.",
     };
 
+    public static readonly Option<bool> Separate = new("--separate")
+    {
+        Description = "Begin a second cluster, as for staging. It only reads the repository.",
+    };
+
+    public static readonly Option<bool> TakeOver = new("--take-over")
+    {
+        Description = "The old cluster is gone: carry its backups on, without watching for it.",
+    };
+
     public static readonly Option<bool> AcceptGap = new("--accept-loss")
     {
         Description = "Also if the WAL ends at a gap in the archive.",

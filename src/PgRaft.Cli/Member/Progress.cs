@@ -68,7 +68,7 @@ internal sealed record Progress
 
     /// <summary>Only a restore has this.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public RestoreProgress? Restore { get; init; }
+    public RestoreProgress? Restore { get; set; }
 
     /// <summary>Only an upgrade has this, in a journal of its own.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

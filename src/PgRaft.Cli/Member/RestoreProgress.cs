@@ -16,7 +16,21 @@ namespace PgRaft.Cli.Member;
 /// <param name="Lost">The old members, none of which may answer when the new generation
 /// begins.</param>
 internal sealed record RestoreProgress(
-    Recovery Recovery, string? Place, bool WasMember, bool WasPrimary, Endpoint[] Lost);
+    Recovery Recovery, string? Place, bool WasMember, bool WasPrimary, Endpoint[] Lost)
+{
+    /// <summary>The restored cluster only reads the repository, and may run beside the one that
+    /// writes there.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsSeparate { get; init; }
+
+    /// <summary>The backup is from before a major upgrade.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsEarlierDatabase { get; init; }
+
+    /// <summary>The timeline of the running primary when the restore was planned.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public uint? PrimaryTimeline { get; init; }
+}
 
 /// <param name="Label">The label of the backup.</param>
 /// <param name="Timeline">The timeline whose history the recovery follows.</param>

@@ -45,6 +45,7 @@ public sealed partial class TourTests : ProgramTest
     [InlineData("adoption")]
     [InlineData("backups")]
     [InlineData("restore")]
+    [InlineData("staging")]
     [InlineData("second site")]
     public Task The_other_pages_show_what_their_commands_print(string tour) => RunAsync(tour);
 
@@ -89,7 +90,7 @@ public sealed partial class TourTests : ProgramTest
 
         // pgBackRest needs a socket in a directory, and ".." is another one on each host. A copy
         // of other tests' database would be taken for a server of this one.
-        bool hasBackups = tour is "backups" or "restore";
+        bool hasBackups = tour is "backups" or "restore" or "staging";
         if (hasBackups)
         {
             File.Copy(BackupToolTests.Program, $"{shared}/pgbackrest");

@@ -68,6 +68,7 @@ internal static class Tours
         ["losses"] = [Begin, "plan/witness.md", "recover/one-server.md", "start/installation.md"],
         ["adoption"] = ["start/adopt.md"],
         ["backups"] = [Begin, "recover/backups.md", "operate/rotate.md"],
+        ["staging"] = [Begin, "recover/staging.md"],
         ["restore"] = [Begin, Restore],
         ["second site"] = [Begin, Snapshots, SecondSite],
     };
@@ -127,6 +128,7 @@ internal static class Tours
             (1, "psql shop -c 'INSERT INTO orders VALUES (2)'"), (1, CrashOnceNoted), (2, PutBack),
             (3, PutBack), (2, Start), (3, Start), (2, "pgraft status | grep 'takes writes'"),
             (1, Start)),
+        ("recover/staging.md", "## Begin it", 1, "pgraft backup setup --repo /mnt/backups/shop"),
         (SecondSite, "## Set it up", 1, Token),
         .. At(
             SecondSite, "## The first site is lost", (5, $"{Join} --replica --zone B"), (1, Orders),

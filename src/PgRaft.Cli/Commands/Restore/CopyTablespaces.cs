@@ -43,8 +43,7 @@ internal sealed partial class CopyTablespaces(string directory, Places? places)
     /// <summary>Returns the options with which pgBackRest restores them elsewhere.</summary>
     public string[] Map(PgBackRest tool, string label)
     {
-        var saved = tool.Ask("info", $"--set={label}")[0]!["backup"]!.AsArray()
-            .Single(backup => (string?)backup!["label"] == label)!["tablespace"]?.AsArray() ?? [];
+        var saved = NewTablespaces.SavedIn(tool, label);
         if (places is null && saved is [_, ..])
         {
             Files.CreateDirectory(Arriving);

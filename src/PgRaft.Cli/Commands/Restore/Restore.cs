@@ -4,6 +4,7 @@
 // reached costs nothing, and the later steps are tried there (RestoreRehearsal.cs). Only then are
 // the old members removed, and the new timeline is archived.
 // The generation gets a new secret and a new replication password, so no old member can reach it.
+// A separate cluster takes the same steps, but archives nothing (Separation.cs).
 // Threading: one thread. Failure: CommandException; see Runner.
 using System.Net;
 using System.Text;
@@ -23,13 +24,15 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     public const string Verb = "restore";
     public const string Replaying = "Replaying";
 
+    private const string Marks = "archive_status";
+
     private JsonObject _end = [];
 
     public override IReadOnlyList<Step> Steps =>
     [
         new(Progress.Preparing, Fetch, Discard),
         new(Replaying, Replay, Step.Nothing),
-        new("Removing", RemoveOthers, ForgetState) { Check = RequireNoRival },
+        new("Removing", RemoveOthers, ForgetState) { Check = Decide },
         new("Stopping", StopOldMember),
         new("Archiving", Archive),
         new("SettingAside", SetAside),
@@ -45,7 +48,13 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
 
     private Generation Generation => new(Server, Options.StallLimit, Output);
 
-    private PgBackRest Tool => field ??= PgBackRest.Of(Server);
+    private RepositoryWatch? Watch { get; init; }
+
+    private Separation? Separation => Plan.IsSeparate ? new(Kept.ReadSettings()) : null;
+
+    private PgBackRest Tool => field ??= Files.Exists(SourceOf(Server))
+        ? new(PgBackRest.Find(), SourceOf(Server))
+        : PgBackRest.Of(Server);
 
     private RestoredCopy Copy => new(CopyDirectory, Tool, Installation, Output)
     {
@@ -62,14 +71,20 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     // The first steps save the cluster's state and settings here, and the last steps read them.
     private ClusterFiles Kept => new(OldFiles);
 
+    /// <summary>The directory with the configuration of a repository that --repo names. No server
+    /// archives with it, so the member's own stays as it is until the restore has succeeded.
+    /// </summary>
+    public static string SourceOf(LocalServer server) => $"{PgBackRest.DirectoryOf(server)}/source";
+
     /// <param name="options">What the user has chosen.</param>
     /// <param name="server">It may have no data directory yet.</param>
     /// <param name="output">Receives the progress and the result.</param>
     /// <param name="place">The repository, or null for the one that the member uses.</param>
     /// <param name="wish">The backup and the target.</param>
+    /// <param name="purpose">Whether the restored cluster carries the backups on.</param>
     public static ExitCode Run(
         SetupOptions options, LocalServer server, Output output, RepositoryPlace? place,
-        RecoveryWish wish)
+        RecoveryWish wish, RestorePurpose purpose)
     {
         using var turn = OperationTable.Restoring.Begin(server, output, options);
         var journal = Journal.Read(server);
@@ -80,6 +95,8 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             && new Runner(new Restore(journal, options, output)) is { CanUndo: true } begun)
         {
             wish = wish.AsConfirmed(journal.Progress.Restore!.Recovery);
+            bool wasSeparate = journal.Progress.Restore.IsSeparate;
+            purpose = wasSeparate && purpose == default ? RestorePurpose.Separate : purpose;
             begun.Undo();
             output.Step("Restore", "the interrupted one is taken back");
             journal = Journal.Read(server);
@@ -92,24 +109,27 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         }
 
         using var noBackup = journal?.Progress.IsDone == true ? new BackupRun(server).Lock() : null;
+        using var plan = new RestorePlan(options, server, output, purpose);
         if (journal is null or { Progress.IsDone: true })
         {
-            journal = new RestorePlan(options, server, output).Begin(journal, place, wish);
+            journal = plan.Begin(journal, place, wish);
         }
         else
         {
             journal.RequireSame(Verb, options);
             wish.RequireSame(journal.Progress.Restore!.Recovery);
+            plan.RequireSame(journal.Progress.Restore);
             new Restore(journal, options, output).RequireNoSuccessor();
             output.Step("Restore", $"continues with {journal.Progress.Restore!.Recovery.Text}");
         }
 
-        new Runner(new Restore(journal, options, output)).Complete();
+        new Runner(new Restore(journal, options, output) { Watch = plan.Watch }).Complete();
         return ExitCode.Done;
     }
 
     public override void Forget()
     {
+        Files.Delete(SourceOf(Server));
         if (Plan.WasMember)
         {
             Journal.Enter(Progress.Done);
@@ -175,6 +195,24 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         }
     }
 
+    // A restore that is interrupted before this is planned again, so it has a new watch.
+    private void Decide()
+    {
+        if (Watch?.AwaitWriter(Output) == true)
+        {
+            const string Alive = "a cluster still writes to the repository";
+            Progress.Restore = !Plan.WasMember
+                ? Plan with { IsSeparate = true, Lost = [] }
+                : throw new CommandException(
+                    ExitCode.Refused, Alive,
+                    "This host may only be cut off from it. If it is beyond repair, stop and "
+                        + "disable all its servers first.");
+            Output.Step("Warning", $"{Alive}, so this one becomes a separate cluster");
+        }
+
+        RequireNoRival();
+    }
+
     // If there was a failover since the restore began, the copy's new timeline would have the same
     // number as the new primary's.
     private void RequireNoRival()
@@ -183,7 +221,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         using var primary = Plan.WasPrimary ? BackupRun.OpenPrimary(Server) : null;
         if (primary?.IsTrue(
             "starts_with(pg_walfile_name(pg_current_wal_lsn()), $1)",
-            $"{Plan.Recovery.Timeline:X8}") == false)
+            $"{Plan.PrimaryTimeline:X8}") == false)
         {
             throw new CommandException(ExitCode.Refused, "the primary has changed meanwhile");
         }
@@ -211,6 +249,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         {
             Files.CreateDirectory(Kept.Directory);
             Copy.ClusterFiles.CopyTo(Kept);
+            Separation?.WriteState(Copy.ClusterFiles.State, Kept.State, Membership.Cluster);
             return;
         }
 
@@ -219,6 +258,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         Kept.Write(primary);
         Generation.RemoveOthers(primary);
         Kept.Write(primary);
+        _ = OtherWriters.TryBeat(Tool, Server, primary);
         RequireNoRival();
     }
 
@@ -234,21 +274,69 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     private void StopOldMember()
     {
         Control.Stop();
+        if (Plan.WasPrimary)
+        {
+            ArchiveLastWal();
+        }
+
         Generation.SetMemberAside(OldFiles);
     }
+
+    // A clean stop completes the last segment, but PostgreSQL gives up if its archiver fails then.
+    // The database is down, so a failure here does not stop the restore.
+    private void ArchiveLastWal()
+    {
+        try
+        {
+            foreach (string name in Unarchived(Server.Data))
+            {
+                string wal = $"{Server.Data}/{Wal.Directory}";
+                Tool.Run("archive-push", $"{wal}/{name}");
+                Files.Rename($"{wal}/{Marks}/{name}.ready", $"{wal}/{Marks}/{name}.done");
+            }
+        }
+        catch (CommandException e)
+        {
+            Output.Step("Warning", $"the old data's last WAL is not archived: {e.Message}");
+        }
+    }
+
+    private static string[] Unarchived(string data) =>
+    [
+        .. Files.Names($"{data}/{Wal.Directory}/{Marks}")
+            .Where(name => Path.GetExtension(name) == ".ready")
+            .Select(name => Path.GetFileNameWithoutExtension(name)).Order(StringComparer.Ordinal),
+    ];
 
     private void Archive()
     {
         new Secrets(Server).Create(Membership.Member);
-        Copy.Archive(session =>
+        var login = new ClusterAccess(Server, Output).Login!;
+        if (Plan.IsSeparate)
         {
-            ClusterRoles.TakeOver(session, new ClusterAccess(Server, Output).Login!);
-        });
+            using (var session = Copy.Reopen())
+            {
+                ClusterRoles.TakeOver(session, login);
+                Separation.CutTies(session);
+            }
+
+            Copy.Control.Stop();
+            return;
+        }
+
+        // A repository takes only the WAL of the database that it was last told of.
+        if (Plan.IsEarlierDatabase)
+        {
+            Tool.Run("stanza-upgrade", "--no-online", $"--pg1-path={CopyDirectory}");
+        }
+
+        Copy.Archive(session => ClusterRoles.TakeOver(session, login));
     }
 
     private void SetAside()
     {
         Copy.PutConfigurationBack();
+        Separation?.ClearFiles(CopyDirectory);
         Files.Delete(Copy.ClusterFiles.Directory);
         Data.SetAside();
     }
@@ -270,7 +358,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             // A boot may have started the data without pgraft's settings.
             Control.Stop();
             Membership.Launch = Membership.Launch with { Options = [] };
-            var saved = Kept.ReadSettings();
+            var saved = Separation?.Apply() ?? Kept.ReadSettings();
             string rules = Encoding.Latin1.GetString(saved.Hba);
             new JoinPlan(Options, Server, Output).Configure(
                 Membership,
@@ -288,7 +376,11 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             Output.Step("Warning", "pgraft.conf is as at the setup: repeat your later changes");
         }
 
-        new RestoredPlan(Server, Tool).Prepare();
+        if (!Plan.IsSeparate && Files.Exists(SourceOf(Server)))
+        {
+            new RestoredPlan(Server, Tool).Prepare();
+        }
+
         Control.Start();
     }
 
@@ -298,7 +390,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     {
         Control.Start();
         Generation.Found(Kept.State);
-        new RestoredPlan(Server, Tool).Resume(Plan.Place, Options.StallLimit, Output);
+        new RestoredPlan(Server, Tool).Resume(Plan, OldFiles, Options.StallLimit, Output);
         Wait.For(Output, Options.StallLimit, () =>
         {
             // The deletion of a record that does not exist only adds the event to the history.
@@ -312,11 +404,29 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
     {
         StopUnit.Of(Server)?.Add(Output);
         new HostNeeds(Server).Warn(Output);
+        Files.Delete(SourceOf(Server));
         _end["old_data"] = Data.DisposeOfOld();
+        _end["is_separate"] = Plan.IsSeparate;
+        if (Separation is { } separation)
+        {
+            using var local = Session.OpenLocal(Server, Session.Patient);
+            separation.Tell(local, Output);
+        }
+
         Output.Step(
             "Cluster",
             $"{Membership.Cluster} runs with this server alone, and has "
                 + RestoredCopy.TextOf(_end));
+        if (Plan.WasPrimary && Progress.Old is { Aside: var old })
+        {
+            bool isWhole =
+                Unarchived(old) is [] && ControlFile.Read(Installation, old)?.IsShutDown == true;
+            Output.Step(
+                "Back",
+                "if this was a mistake, \"pgraft restore --back\" takes it back"
+                    + (isWhole ? "" : ", but the last commits may be only in the old data"));
+        }
+
         new Tokens(new ClusterAccess(Server, Output), Output).PrintForOldHosts(_end);
     }
 }

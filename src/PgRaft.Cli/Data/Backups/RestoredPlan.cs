@@ -1,5 +1,6 @@
-// Gives a restored cluster its backups again. It has a new secret, so it cannot open the plan that
-// it has inherited. It takes the schedule from that, and the repository that it was restored from.
+// Gives a restored cluster its backups again. Only on a former member's host can it open the plan
+// that it has inherited. Elsewhere it takes the schedule from that, and the repository that it was
+// restored from. A separate cluster gets no plan.
 //
 // A database from release 1.3 has the plan in a table. Its extension is updated here, so that the
 // keys never enter that table, and no publication can refuse the change.
@@ -7,6 +8,7 @@
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Data;
 
@@ -23,28 +25,38 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
         """;
 
     /// <summary>Lets the server archive from its start, before there is a cluster.</summary>
-    public void Prepare() => tool.Configure(tool.Options!, $"pg1-path={server.Data}\n");
+    public void Prepare() =>
+        PgBackRest.Of(server, tool.Program).Configure(tool.Options!, $"pg1-path={server.Data}\n");
 
-    /// <param name="name">The repository's name, or null to keep that of the plan.</param>
+    /// <param name="restore">What was restored.</param>
+    /// <param name="oldFiles">The directory with the old member's secret, if there was one.</param>
     /// <param name="limit">How long the new cluster may take to have records.</param>
     /// <param name="output">Receives what is waited for.</param>
-    public void Resume(string? name, TimeSpan limit, Output output) => Wait.For(output, limit, () =>
-    {
-        using var local = Session.OpenLocal(server, Session.Patient);
-        local.CommitLocallyIfAlone();
-        var old = local.Rows(Shown).FirstOrDefault();
-        if (PlanTable.Exists(local) && BeginUpdate(local, output))
+    public void Resume(RestoreProgress restore, string oldFiles, TimeSpan limit, Output output) =>
+        Wait.For(output, limit, () =>
         {
-            Save(local, name, local.Rows(Shown).FirstOrDefault() ?? old, output);
-            local.Execute("COMMIT");
-        }
-        else
-        {
-            Save(local, name, old, output);
-        }
+            using var local = Session.OpenLocal(server, Session.Patient);
+            local.CommitLocallyIfAlone();
+            var old = local.Rows(Shown).FirstOrDefault();
+            bool isUpdating = PlanTable.Exists(local) && BeginUpdate(local, output);
+            if (restore.IsSeparate)
+            {
+                PlanStore.Of(local).Delete();
+                Records.Of(local)?.Set(OtherWriters.SeparateRecord, null, $"{restore.Place}");
+            }
+            else
+            {
+                old = local.Rows(Shown).FirstOrDefault() ?? old;
+                Save(local, restore.Place, old, PlanKeys.In(server.Home, oldFiles), output);
+            }
 
-        return null;
-    });
+            if (isUpdating)
+            {
+                local.Execute("COMMIT");
+            }
+
+            return null;
+        });
 
     // The transaction stays open until the record exists, so that no interruption loses the plan.
     // The user's event triggers do not fire, as in the restored copy.
@@ -66,7 +78,7 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
         }
     }
 
-    private void Save(Session local, string? name, JsonNode? old, Output output)
+    private void Save(Session local, string? name, JsonNode? old, PlanKeys keys, Output output)
     {
         if ((name ?? (string?)old?["repository"]) is not { } repository)
         {
@@ -79,9 +91,29 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
             (string?)old?["every"] ?? BackupPlan.UsualEvery,
             (int?)old?["keep_days"] ?? UnknownKeepDays);
         var store = PlanStore.Of(local);
-        store.Save(plan, PlanKeys.In(server.Home));
+        var shown = store.ReadShown();
+        plan = store.Read(keys) is { } whole && whole.Place == plan.Place
+            ? whole with { Program = plan.Program }
+            : plan.WithScheduleOf(shown);
+        store.Save(plan, keys);
         store.MakeDue();
-        plan.Configure(server, local);
+        store.Note((OtherWriters.Result, null));
+
+        // From this heartbeat on, whoever else writes there is a rival.
+        var own = plan.Configure(server, local);
+        if (OtherWriters.TryBeat(own, server, local) is null)
+        {
+            _ = OtherWriters.Read(own, server, local);
+        }
+
+        if (plan.Second is null && shown?["second_repository"] is not null)
+        {
+            output.Step(
+                "Warning",
+                "only one repository is carried on; add the other with \"pgraft backup setup "
+                    + "--second-repo PLACE\"");
+        }
+
         if (old is null)
         {
             output.Step(

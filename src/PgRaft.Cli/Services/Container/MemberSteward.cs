@@ -166,11 +166,14 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
 
         if (Wishes.Restore is { } restore)
         {
+            string? mode = restore.OptionBeside(Wishes.Backups);
             Invite(Supervisor.RunVerb(
                 null,
                 [
                     Restore.Verb, .. OwnOptions, "--repo", restore.Repo,
                     .. Option("--repo-options", restore.OptionsFile), .. Option("--to", restore.To),
+                    .. mode is null ? [] : (string[])[mode],
+                    .. Option("--name", mode == "--separate" ? Variables["CLUSTER_ID"] : null),
                 ]));
             return;
         }

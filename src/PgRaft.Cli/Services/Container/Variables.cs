@@ -30,7 +30,8 @@ internal sealed partial class Variables(IReadOnlyDictionary<string, string> all)
     private static readonly string[] Own =
     [
         .. Secret, "MEMBERS", "OTHERS", "POOLERS", "FORMER", "CLUSTER_FILE", "RUN_AS",
-        "PROBE_PORT", "POOL_MODE", "POOLER_SETTINGS",
+        "PROBE_PORT", "POOL_MODE", "POOLER_SETTINGS", "RESTORE_REPO", "RESTORE_OPTIONS_FILE",
+        "RESTORE_TO", "RESTORE_MODE",
     ];
 
     // These become settings only once the server is a member. Before that, "pgraft init" would take

@@ -14,7 +14,22 @@ namespace PgRaft.Cli.Services;
 internal sealed record ApplicationWish(string Database, string User, string PasswordFile);
 
 [JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Disallow)]
-internal sealed record RestoreWish(string Repo, string? OptionsFile = null, string? To = null);
+internal sealed record RestoreWish(
+    string Repo, string? OptionsFile = null, string? To = null, string? Mode = null)
+{
+    /// <summary>Returns the option that says whether the restore writes to its repository, or null
+    /// if the restore decides that. A cluster whose backups go elsewhere never does.</summary>
+    public string? OptionBeside(BackupWish? backups) => Mode switch
+    {
+        "separate" or "take-over" => $"--{Mode}",
+        null or "" => NameOf(backups?.Repo ?? Repo) == NameOf(Repo) ? null : "--separate",
+        _ => throw new CommandException(
+            ExitCode.Usage, $"the mode of a restore cannot be \"{Mode}\"",
+            "Give separate or take-over."),
+    };
+
+    private static string NameOf(string place) => place.Trim().TrimEnd('/');
+}
 
 /// <summary>The contents of the cluster's file. A part that the file does not mention is
 /// null.</summary>
@@ -49,6 +64,16 @@ internal sealed record Wishes(
         var wishes = variables["CLUSTER_FILE"] is { } file
             ? ReadFile(Libc.RealPath(file))
             : new(List("MEMBERS"), List("OTHERS"), List("POOLERS"), List("FORMER"));
+        if (wishes.Restore is null && variables["RESTORE_REPO"] is { } repo)
+        {
+            wishes = wishes with
+            {
+                Restore = new(
+                    repo, variables["RESTORE_OPTIONS_FILE"], variables["RESTORE_TO"],
+                    variables["RESTORE_MODE"]),
+            };
+        }
+
         return wishes.Roster.Members is [_, ..] ? wishes : throw new CommandException(
             ExitCode.Usage, "the list of members is empty", "Name the hosts of all members.");
     }
