@@ -89,6 +89,7 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
         BackupRun.ExpireTask => new(BackupRun.Limit, new BackupRun(server).Expire, IsLong: true),
         BackupRun.Task => new(BackupRun.Limit, new BackupRun(server).Make, IsLong: true),
         BackupEnd.IdleTask => new(Minute, new BackupEnd(server, _output).RequireIdle, IsLong: true),
+        RunningBackup.VersionTask => new(Minute / 2, _ => new RunningBackup(server).TellVersion()),
         "seal-plan" => new(Minute, row => PlanRecord.TextOfRow(row, PlanKeys.In(server.Home))),
         RotatingHost.Task => new(5 * Minute, AdvanceRotation),
         HostTrial.TryTask or HostTrial.SaveTask =>

@@ -41,6 +41,7 @@ internal sealed partial class Verbs(Output output)
         root.Add(RunVerb());
         Array.ForEach(BadDayVerbs(), root.Add);
         root.Add(UpgradeVerb());
+        root.Add(OldDataVerb());
         _examples[root] = ["init", "join 10.0.1.11 --token TOKEN", "status"];
         HelpWithExamples.Install(root, _examples);
         return root;
@@ -87,7 +88,8 @@ internal sealed partial class Verbs(Output output)
             "join", "Copy the database to this host, and add it as a standby.",
             [
                 Contact, TokenText, TokenFile, .. OfMember, Port, Replace, CloneWith, AsWitness,
-                AsReplica, Delay, AsPooler, PoolMode, AuthorityFile, ByRewind, CheckOnly,
+                AsReplica, Delay, AsPooler, PoolMode, AuthorityFile, ByRewind, FromBackup,
+                CheckOnly,
             ],
             JoinCluster,
             "join 10.0.1.11 --token TOKEN", "join db1:5433 --token-file token.txt --zone B",
@@ -114,7 +116,7 @@ internal sealed partial class Verbs(Output output)
             "pooler -D /var/lib/pgraft-pooler"),
         Verb(
             "reinit", "Copy the database to this standby again. Its old data is set aside.",
-            [Yes, StallLimit, CloneWith, CheckOnly],
+            [Yes, StallLimit, CloneWith, FromBackup, CheckOnly],
             g => Reinit.Run(SetupOptions.Of(g), Server(g), output),
             "reinit", "reinit --clone-command 'pgbackrest --stanza=db --pg1-path=%p restore'"),
         Verb(

@@ -71,8 +71,25 @@ internal static class JobTable
             {
                 IsDetached = true,
             },
+            OfOldData(server, files),
         ];
     }
+
+    // A host that has had the job keeps it, so that data which is deleted by hand is noticed. A
+    // standby with backups needs it for the WAL that was fetched ahead.
+    private static Job OfOldData(LocalServer server, JobFiles files) => new(
+        AsideReport.Job, Minute, 30 * Minute,
+        () => Journal.Read(server) is { } journal && (journal.Progress.Old is not null
+            || files.ResultOf(AsideReport.Job) is not null
+            || Spool.HasFetched(server.Data) || AsideData.On(server) is [_, ..]),
+        () =>
+        {
+            Spool.RemoveIdle(server.Data);
+            AsideReport.Publish(server);
+        })
+    {
+        PauseTimes = 50,
+    };
 
     private static void EachSecond(TimeSpan time, Func<bool> isNeeded, Action work)
     {

@@ -74,6 +74,9 @@ internal static class Options
     public static readonly Option<string> CloneWith = Text(
         "--clone-command", "COMMAND", "Restores a backup into %p, in place of pg_basebackup.");
 
+    public static readonly Option<bool> FromBackup = Flag(
+        "--from-backup", "Take the data from the cluster's backups, and spare the primary.");
+
     public static readonly Option<bool> AsWitness = Flag(
         "--witness", "Only vote, without PostgreSQL. Default of -D: /var/lib/pgraft-witness.");
 

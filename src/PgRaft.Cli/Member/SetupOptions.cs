@@ -24,6 +24,8 @@ internal sealed record SetupOptions(
 
     public bool MayRewind { get; init; }
 
+    public bool IsFromBackup { get; init; }
+
     public static SetupOptions Of(ParseResult given)
     {
         T? Read<T>(Option<string> option, Func<string, T> parse) =>
@@ -49,10 +51,20 @@ internal sealed record SetupOptions(
         {
             AllowsTrust = given.GetValue(Options.AllowTrust),
             MayRewind = given.GetValue(Options.ByRewind),
+            IsFromBackup = ReadFromBackup(given),
             IsReplica = given.GetValue(Options.AsReplica),
             DelayMs = Read<long?>(Options.Delay, text => ParseDelay(text, given)),
         };
     }
+
+    private static bool ReadFromBackup(ParseResult given) => given.GetValue(Options.FromBackup)
+        && (given.GetValue(Options.CloneWith) is not null || given.GetValue(Options.ByRewind)
+            || given.GetValue(Options.AsWitness) || given.GetValue(Options.AsPooler)
+            ? throw new CommandException(
+                ExitCode.Usage,
+                "--from-backup excludes --clone-command, --rewind, --witness and --pooler",
+                "Give one of them.")
+            : true);
 
     private static long ParseDelay(string text, ParseResult given) =>
         Duration.Parse(text) is var delay && delay <= LongestDelay

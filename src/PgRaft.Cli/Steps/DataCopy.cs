@@ -143,7 +143,10 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
         Discard();
         MakeRoom(primary);
         NameCopy();
-        if (command is null)
+        var stored = options.IsFromBackup
+            ? RepositoryCopy.Choose(primary, PlanKeys.In(_server.Home), isMember: KeepsOwnFiles)
+            : null;
+        if (command is null && stored is null)
         {
             output.Step("Copy", $"from {primary.Server}, after a checkpoint there");
         }
@@ -151,6 +154,8 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
         new CopyMaker(Places, Partial, command, Tell)
         {
             Options = ["--progress", "--no-manifest"],
+            FromRepository =
+                stored is null ? null : maps => stored.Fill(Partial, maps, cluster, output),
         }.Run(Identify(primary.Server), _progress.Old is { } old ? Places.Of(old.Aside) : []);
         Places.Flush(Partial);
         MakeStandby(Partial);
@@ -248,6 +253,7 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
                     : "; do not delete the new directories pgraft.* with it"));
         }
 
+        AsideReport.TryPublish(_server);
         return old.Aside;
     }
 

@@ -73,7 +73,7 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         RequireNewPlace(primary, membership.Member);
         if (!isRewind)
         {
-            DataCopy.RequireRoom(server, primary);
+            RequireCopyPossible(primary, enrollment);
         }
 
         output.Step(
@@ -125,6 +125,15 @@ internal sealed class JoinPlan(SetupOptions options, LocalServer server, Output 
         settings["port"] = $"{member.Port}";
         new CopiedConfiguration(server, configuration).Take(enrollment, settings, output);
         configuration.Install(Configuration.TextOf(settings), [], output);
+    }
+
+    private void RequireCopyPossible(Session primary, Enrollment enrollment)
+    {
+        DataCopy.RequireRoom(server, primary);
+        if (options.IsFromBackup)
+        {
+            _ = RepositoryCopy.Choose(primary, new(enrollment.Secret), isMember: false);
+        }
     }
 
     /// <summary>Returns the list of members in the form that pgraft.replica_of takes.</summary>

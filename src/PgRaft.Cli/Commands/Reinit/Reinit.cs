@@ -6,6 +6,7 @@
 // Threading: one thread. Failure: CommandException; see Runner.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Cli.Steps;
@@ -91,6 +92,10 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         using (var primary = cluster.OpenPrimary())
         {
             DataCopy.RequireRoom(server, primary);
+            if (options.IsFromBackup)
+            {
+                _ = RepositoryCopy.Choose(primary, PlanKeys.In(server.Home), isMember: true);
+            }
         }
 
         var old = DataCopy.FindOld(server, installation);

@@ -41,10 +41,15 @@ internal static class Spool
     }
 
     /// <summary>Removes the WAL that a standby had fetched ahead when it began to stream.</summary>
-    public static void RemoveIdle(string data) => Files.Names($"{data}/{Name}")
-        .FindAll(spool => spool.StartsWith("get.", StringComparison.Ordinal)
-            && DateTime.UtcNow - Directory.GetLastWriteTimeUtc($"{data}/{Name}/{spool}") > IdleTime)
+    public static void RemoveIdle(string data) => Fetched(data)
+        .FindAll(spool =>
+            DateTime.UtcNow - Directory.GetLastWriteTimeUtc($"{data}/{Name}/{spool}") > IdleTime)
         .ForEach(spool => End(data, spool));
+
+    public static bool HasFetched(string data) => Fetched(data) is [_, ..];
+
+    private static List<string> Fetched(string data) => Files.Names($"{data}/{Name}")
+        .FindAll(spool => spool.StartsWith("get.", StringComparison.Ordinal));
 
     private static void End(string data, string spool)
     {

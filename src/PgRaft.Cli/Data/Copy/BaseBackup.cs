@@ -9,7 +9,6 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 using PgRaft.Cli.Host;
-using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Data;
 
@@ -30,12 +29,12 @@ internal static partial class BaseBackup
         source.RequireOwn(directory);
     }
 
-    /// <summary>Runs the clone command. The result is not flushed. It returns whether the backup
+    /// <summary>Has a backup restored. The result is not flushed. It returns whether the backup
     /// contains the WAL with which its recovery begins.</summary>
-    public static bool Restore(Source source, string directory, CloneCommand command)
+    public static bool Restore(Source source, string directory, Action fill)
     {
         Disk.MakeDirectory(directory, 0b111_000_000);
-        source.Run(command.ToolFor(directory, source.ConnInfo));
+        fill();
         if (Files.IsLink(directory) || Files.IsLink($"{directory}/{Wal.Directory}")
             || Layout.FindUnknownLink(directory) is not null)
         {

@@ -25,6 +25,10 @@ internal sealed class CopyMaker(
     /// <summary>It is false if the server is known to have no restore_command.</summary>
     public bool HasArchive { get; init; } = true;
 
+    /// <summary>It takes the place of pg_basebackup, and gets OID=PATH for each
+    /// tablespace.</summary>
+    public Action<string[]>? FromRepository { get; init; }
+
     /// <summary>Makes the copy. The result is not flushed.</summary>
     /// <param name="source">The primary.</param>
     /// <param name="taken">The places of the old data. The places of the copy are added.</param>
@@ -66,12 +70,21 @@ internal sealed class CopyMaker(
         {
             var ours = taken.Find(place => place.Link == $"pg_tblspc/{row[0]}");
             string next = places.ChooseNew(ours?.Path ?? row[1], isWal: false, taken);
-            return $"--tablespace-mapping={Escaped(row[1])}={Escaped(next)}";
+            return FromRepository is null
+                ? $"--tablespace-mapping={Escaped(row[1])}={Escaped(next)}"
+                : $"{row[0]}={next}";
         }),
     ];
 
     private void Fill(Source source, string[] mappings, string? wal)
     {
+        if (FromRepository is not null)
+        {
+            BaseBackup.Restore(source, copy, () => FromRepository(mappings));
+            PlaceWal(wal);
+            return;
+        }
+
         if (command is not null)
         {
             if (mappings is [])
@@ -97,7 +110,9 @@ internal sealed class CopyMaker(
         }
 
         tell("running pgraft.clone_command", null);
-        if (!BaseBackup.Restore(source, Path.Combine(places.Data, copy), restore) && !HasArchive)
+        string directory = Path.Combine(places.Data, copy);
+        var tool = restore.ToolFor(directory, source.ConnInfo);
+        if (!BaseBackup.Restore(source, directory, () => source.Run(tool)) && !HasArchive)
         {
             throw new IOException(
                 "the clone command's backup needs WAL from an archive; set restore_command");
@@ -110,6 +125,11 @@ internal sealed class CopyMaker(
                 + "take a new backup");
         }
 
+        PlaceWal(wal);
+    }
+
+    private void PlaceWal(string? wal)
+    {
         string restored = $"{copy}/{Wal.Directory}";
         Disk.MakeDirectory(restored);
         if (wal is not null)

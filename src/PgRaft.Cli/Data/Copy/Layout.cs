@@ -75,7 +75,7 @@ internal sealed partial class Layout(string memberDirectory, Places places)
     }
 
     // The kernel's list is read, because a bind mount can have the same device as its parent.
-    private static IEnumerable<string> MountPoints() => (Files.TryRead(Mounts) ?? "").Split('\n')
+    public static IEnumerable<string> MountPoints() => (Files.TryRead(Mounts) ?? "").Split('\n')
         .Select(line => line.Split(' ')).Where(fields => fields.Length > 1)
         .Select(fields => Escape().Replace(
             fields[1], code => Encoding.ASCII.GetString([Convert.ToByte(code.Value[1..], 8)])));
