@@ -282,7 +282,13 @@ COMMENT ON FUNCTION pgraft.get_host_settings() IS 'what pgraft.enroll() gives, w
 
 CREATE FUNCTION pgraft.get_backup_plan() RETURNS TABLE (
 	repository text, every interval, keep interval, last_backup_at timestamptz, restorable_from timestamptz,
-	failed_at timestamptz, failure text, verified_at timestamptz, verify_failure text)
+	failed_at timestamptz, failure text, verified_at timestamptz, verify_failure text,
+	schedule text, time_zone text, is_tuned boolean, last_backup text, checked_at timestamptz,
+	check_failure text, missing text, gap_found_at timestamptz, damaged_backup text, warnings text, rival text,
+	second_repository text, second_last_backup_at timestamptz, second_restorable_from timestamptz,
+	second_failed_at timestamptz, second_failure text, second_missing text, second_problem text,
+	verify_every interval, verify_since timestamptz, verify_obstacle text, proven_at timestamptz,
+	proof_seconds integer)
 	LANGUAGE plpgsql ROWS 1 SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN QUERY SELECT plan.*

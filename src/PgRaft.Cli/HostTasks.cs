@@ -180,7 +180,8 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
     {
         string answer = new RotatingHost(server, _output).Answer(request);
         using var files = new JobFiles(settings.MemberDirectory);
-        new JobRunner(server, files, JobTable.Of(server, files)).Start(JobTable.Password);
+        new JobRunner(server, files, JobTable.Of(server, files, ScheduledDrill.RunOn))
+            .Start(JobTable.Password);
         return answer;
     }
 }

@@ -95,7 +95,7 @@ internal static class ServerVerb
     private static ExitCode RunJobs(string what, LocalServer server, TaskSettings settings)
     {
         using var files = new JobFiles(settings.MemberDirectory);
-        var runner = new JobRunner(server, files, JobTable.Of(server, files));
+        var runner = new JobRunner(server, files, JobTable.Of(server, files, ScheduledDrill.RunOn));
         if (what == JobRunner.OneJob)
         {
             Detached.Leave();

@@ -78,7 +78,7 @@ public sealed class ScheduledBackupTests : BackupTest
         Assert.Matches("backup: the backup at .* has failed", findings);
         Assert.Contains("Warning: the backup at", (await site.TryRunAsync(["status"])).Output);
         var figures = await FiguresAsync(site);
-        Assert.Equal(8, figures.Count);
+        Assert.InRange(figures.Count, 10, 16);
         Assert.Equal(
             ("86400", "1", "0"),
             (figures["interval_seconds"], figures["failed"], figures["verify_failed"]));

@@ -32,13 +32,20 @@ internal static class JobTable
     private static readonly TimeSpan Minute = TimeSpan.FromMinutes(1);
 
     /// <summary>A job's place in this list is its lock, so new jobs come last.</summary>
-    public static Job[] Of(LocalServer server, JobFiles files)
+    /// <param name="server">This host's server.</param>
+    /// <param name="files">The jobs' files.</param>
+    /// <param name="testRestore">The work of a job that belongs to a higher layer.</param>
+    public static Job[] Of(LocalServer server, JobFiles files, Action<LocalServer> testRestore)
     {
         var output = new Output(isJson: false);
         var rotation = new RotatingHost(server, output);
         var (backups, copy) = (new BackupUpkeep(server), new StateCopy(server));
         bool AwaitsPassword() =>
             rotation.Pending is { Stage: RotationStage.Prepared } && server.Postmaster is not null;
+        bool MayTest() => (backups.IsSetUp && !backups.IsArchiving() && !copy.IsNeeded)
+            || Files.Exists($"{server.Home}/{MemberFiles.Verify}");
+        void CheckRepository() => new RepositoryCheck(server).Run(
+            () => Detached.Start(JobRunner.OneJob, "backup", server, files.Directory).Dispose());
 
         return
         [
@@ -64,7 +71,7 @@ internal static class JobTable
                 PauseTimes = 200,
             },
             new("backup-plan", Minute, 2 * Minute, () => backups.IsSetUp || files.HasFigures,
-                () => files.SetFigures(backups.Follow())),
+                () => FollowPlan(server, files)),
             new("state-copy", Minute, 5 * Minute, () => copy.IsNeeded, () => copy.Renew(output)),
             new("backup-heartbeat", Minute / 2, 2 * Minute, backups.IsArchiving,
                 () => OtherWriters.Watch(server, () => files.SetFigures(backups.Follow())))
@@ -72,7 +79,23 @@ internal static class JobTable
                 IsDetached = true,
             },
             OfOldData(server, files),
+            new("backup-check", Minute, 10 * Minute, backups.IsArchiving, CheckRepository)
+            {
+                IsDetached = true,
+            },
+            new("backup-test", Minute, BackupRun.Limit, MayTest, () => testRestore(server))
+            {
+                IsDetached = true,
+            },
         ];
+    }
+
+    private static void FollowPlan(LocalServer server, JobFiles files)
+    {
+        var backups = new BackupUpkeep(server);
+        files.SetFigures(
+            backups.IsSetUp ? backups.Follow() : BackupReport.FiguresWithoutArchive(server));
+        new RepositoryCheck(server).ForgetDropped(files.Directory);
     }
 
     // A host that has had the job keeps it, so that data which is deleted by hand is noticed. A

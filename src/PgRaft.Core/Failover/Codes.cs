@@ -63,6 +63,9 @@ public static class ReasonCodes
 
     /// <summary>A restore has not finished on the host of the program.</summary>
     public const string Restoring = "restoring";
+
+    /// <summary>The servers are well, but the program finds that backups have stopped.</summary>
+    public const string Backups = "backups";
 }
 
 /// <summary>The values of note_code in pgraft.cluster.</summary>

@@ -319,6 +319,42 @@ internal static class MetricList
         "pgraft_backup_verify_failed", Gauge,
         "Whether that test has failed");
 
+    public static readonly MetricInfo BackupVerifyDue = new(
+        "pgraft_backup_verify_due_time_seconds", Gauge,
+        "When the next test is due; absent if none is scheduled");
+
+    public static readonly MetricInfo BackupVerifyDuration = new(
+        "pgraft_backup_verify_duration_seconds", Gauge,
+        "How long the last successful test took");
+
+    public static readonly MetricInfo BackupArchiving = new(
+        "pgraft_backup_archiving", Gauge,
+        "Whether archive_command sends WAL to the repository");
+
+    public static readonly MetricInfo BackupChecked = new(
+        "pgraft_backup_checked_time_seconds", Gauge,
+        "When the repository was last read back, to within ten minutes");
+
+    public static readonly MetricInfo BackupRestorable = new(
+        "pgraft_backup_restorable", Gauge,
+        "Whether a backup and all archived WAL after it are there; absent if that is not known");
+
+    public static readonly MetricInfo BackupGap = new(
+        "pgraft_backup_gap_time_seconds", Gauge,
+        "When a gap was last found in a repository; absent if none ever was");
+
+    public static readonly MetricInfo BackupDamaged = new(
+        "pgraft_backup_damaged", Gauge,
+        "Whether the last backup has pages with wrong checksums");
+
+    public static readonly MetricInfo BackupRival = new(
+        "pgraft_backup_rival", Gauge,
+        "Whether another cluster writes to the repository");
+
+    public static readonly MetricInfo BackupSecondFailed = new(
+        "pgraft_backup_second_failed", Gauge,
+        "Whether the second repository lacks a backup or recent WAL, or cannot be read");
+
     public static readonly MetricInfo JobStalled = new(
         "pgraft_job_stalled", Gauge,
         "Whether a background job of this host has not succeeded for too long", "name");
@@ -361,6 +397,8 @@ internal static class MetricList
     [
         BackupInterval, BackupLast, BackupRestorableFrom, BackupArchived, BackupWalWait,
         BackupFailed, BackupVerified, BackupVerifyFailed,
+        BackupVerifyDue, BackupVerifyDuration, BackupArchiving, BackupChecked, BackupRestorable,
+        BackupGap, BackupDamaged, BackupRival, BackupSecondFailed,
     ];
 
     /// <summary>All of them, in the order in which they are written.</summary>

@@ -9,7 +9,12 @@ public sealed class JobColumnTests : ServerTest
     [Trait("Category", "slow")]
     [ValuesOf(
         "pgraft.backup_plan", "repository", "every", "keep", "last_backup_at", "restorable_from",
-        "failed_at", "failure", "verified_at", "verify_failure")]
+        "failed_at", "failure", "verified_at", "verify_failure",
+        "schedule", "time_zone", "is_tuned", "last_backup", "checked_at", "check_failure",
+        "missing", "gap_found_at", "damaged_backup", "warnings", "rival", "second_repository",
+        "second_last_backup_at", "second_restorable_from", "second_failed_at", "second_failure",
+        "second_missing", "second_problem", "verify_every", "verify_since", "verify_obstacle",
+        "proven_at", "proof_seconds")]
     public async Task The_plan_is_its_record_and_a_silent_job_is_a_finding()
     {
         var cluster = await ManagedCluster.StartAsync(1);
@@ -28,6 +33,15 @@ public sealed class JobColumnTests : ServerTest
                 = ('/mnt/shop', '1 day', '14 days', '2026-03-02 02:00Z', '2026-03-01 02:00Z',
                     '2026-03-03 02:00Z', 'full', '2026-03-04 02:00Z', 'damaged')
             FROM pgraft.backup_plan
+            """));
+        string readings = await File.ReadAllTextAsync(
+            $"{TestRun.Top}/tests/PgRaft.Cli.Tests/golden/backup/readings.json",
+            TestContext.Current.CancellationToken);
+        await server.ExecuteAsync($"SELECT pgraft.set_record('backup/plan', NULL, '{readings}')");
+        Assert.True(await server.ScalarAsync<bool>($"""
+            SET timezone = 'UTC';
+            SELECT bool_and(to_json(p) ->> key IS NOT DISTINCT FROM value)
+            FROM pgraft.backup_plan p, json_each_text('{readings}')
             """));
         await Poll.UntilAsync("the job is missed", async () =>
         {

@@ -13,16 +13,22 @@ namespace PgRaft.Server.Tests.Database;
 [Trait("Category", "slow")]
 public sealed class BackupMetricsTests
 {
-    [Fact]
+    [Theory]
+    [InlineData("inspection_v2.txt")]
+    [InlineData("inspection_v3.txt")]
     [ValuesOf(
         "pgraft_backup_interval_seconds", "pgraft_backup_last_time_seconds",
         "pgraft_backup_restorable_from_time_seconds", "pgraft_backup_archived_time_seconds",
         "pgraft_backup_wal_wait_seconds", "pgraft_backup_failed",
-        "pgraft_backup_verified_time_seconds", "pgraft_backup_verify_failed")]
-    public async Task Only_the_primary_shows_them_and_only_those_that_are_known()
+        "pgraft_backup_verified_time_seconds", "pgraft_backup_verify_failed",
+        "pgraft_backup_verify_due_time_seconds", "pgraft_backup_verify_duration_seconds",
+        "pgraft_backup_archiving", "pgraft_backup_checked_time_seconds",
+        "pgraft_backup_restorable", "pgraft_backup_gap_time_seconds", "pgraft_backup_damaged",
+        "pgraft_backup_rival", "pgraft_backup_second_failed")]
+    public async Task Only_the_primary_shows_them_and_only_those_that_are_known(string file)
     {
         string golden = File.ReadAllText(
-            Path.Combine(AppContext.BaseDirectory, "../../../golden/inspection_v2.txt"));
+            Path.Combine(AppContext.BaseDirectory, "../../../golden", file));
         await using var cluster = await FailoverTests.StartAsync(new FakeServers());
 
         Assert.Equal(golden, await ShownAsync(cluster, 1, golden));

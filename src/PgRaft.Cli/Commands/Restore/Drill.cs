@@ -3,6 +3,7 @@
 // repository.
 // Threading: one thread, and the handler of a signal. Failure: CommandException. A copy that is not
 // complete is removed at once, or after SIGKILL by the next run.
+using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
@@ -19,6 +20,38 @@ internal sealed class Drill(PgBackRest tool, Output output)
     private const int Terminate = 15;
 
     private readonly Lock _removing = new();
+    private volatile RestoredCopy? _running;
+
+    /// <summary>Gets the bytes that the copy still needs, and says why it must not be made on this
+    /// host now. That is no failure of the backups.</summary>
+    public Func<long, string?> FindObstacle { get; init; } = _ => null;
+
+    /// <summary>Removes the copy of a test that was killed, unless another test runs.</summary>
+    public static void RemoveLeftovers(LocalServer server, Output output)
+    {
+        string directory = $"{server.Home}/{MemberFiles.Verify}";
+        using var exclusive = Files.Exists(directory) ? TryLock(server) : null;
+        if (exclusive is not null)
+        {
+            var unused = PgBackRest.Of(server, program: "");
+            var installation = Installation.Find(server, server.Major!.Value);
+            new Drill(unused, output)
+                .RemoveEarlier(directory, new(directory, unused, installation, output));
+        }
+    }
+
+    /// <summary>Removes the copy from another thread, which must then end the process. Returns
+    /// false if no copy is being made.</summary>
+    public bool Abandon()
+    {
+        if (_running is not { } copy || !_removing.TryEnter())
+        {
+            return false;
+        }
+
+        RemoveAtOnce(copy);
+        return true;
+    }
 
     /// <summary>pgraft restore --copy.</summary>
     /// <param name="target">Where the copy is to be; that directory must be empty or missing. The
@@ -60,15 +93,15 @@ internal sealed class Drill(PgBackRest tool, Output output)
     /// result.</param>
     public ExitCode Verify(ClusterAccess cluster)
     {
-        using var exclusive =
-            FileLock.TryTake($"{PgBackRest.DirectoryOf(cluster.Server)}/verify.lock")
+        using var exclusive = TryLock(cluster.Server)
             ?? throw new CommandException(
                 ExitCode.Refused, "another backup is being verified", "Wait for its end.");
         string directory = $"{cluster.Server.Home}/{MemberFiles.Verify}";
+        var clock = Stopwatch.StartNew();
         JsonObject result;
         try
         {
-            (result, _) = Restore(directory, cluster.Server, RecoveryWish.Latest, copy =>
+            (result, _) = Restore(directory, cluster.Server, OwnLatest(cluster), copy =>
             {
                 output.Step("Check", "every table and index of every database");
                 copy.Check();
@@ -76,21 +109,49 @@ internal sealed class Drill(PgBackRest tool, Output output)
         }
         catch (CommandException e) when (e.Code != ExitCode.Refused)
         {
+            RequireNoObstacle(bytes: 0);
             Record(cluster, e.Message);
             throw;
         }
 
-        Record(cluster, failure: null);
+        int seconds = (int)Math.Ceiling(clock.Elapsed.TotalSeconds);
+        result["seconds"] = seconds;
+        Record(cluster, null, ("proven_at", PlanStore.Now), ("proof_seconds", $"{seconds}"));
         output.Result(result, $"The backups restore, with {RestoredCopy.TextOf(result)}.");
         return ExitCode.Done;
     }
 
-    private void Record(ClusterAccess cluster, string? failure)
+    private static FileStream? TryLock(LocalServer server)
+    {
+        Files.CreateDirectory(PgBackRest.DirectoryOf(server));
+        return FileLock.TryTake($"{PgBackRest.DirectoryOf(server)}/verify.lock");
+    }
+
+    // Another cluster may have written to the repository. Release 1.3 has named no generation.
+    private RecoveryWish OwnLatest(ClusterAccess cluster) =>
+        GenerationId.InServerList(cluster.ServerList) is { } own
+        && Catalog.Read(tool).Backups.Any(backup => backup.Origin?.Generation == own)
+            ? RecoveryWish.Latest with { Generation = own.Text }
+            : RecoveryWish.Latest;
+
+    private void RequireNoObstacle(long bytes)
+    {
+        if (FindObstacle(bytes) is { } obstacle)
+        {
+            throw new CommandException(ExitCode.Refused, obstacle);
+        }
+    }
+
+    private void Record(ClusterAccess cluster, string? failure, params (string, string?)[] proof)
     {
         try
         {
             using var primary = cluster.OpenPrimary();
-            PlanStore.Of(primary).Note(("verified_at", PlanStore.Now), ("verify_failure", failure));
+            PlanStore.Of(primary).Note(
+            [
+                ("verified_at", PlanStore.Now), ("verify_failure", failure),
+                ("verify_obstacle", null), .. proof,
+            ]);
         }
         catch (CommandException e)
         {
@@ -110,13 +171,16 @@ internal sealed class Drill(PgBackRest tool, Output output)
             Beside = member ?? Array.Find(
                 ServerFinder.All(), found => installation.SystemId(found.Data) == catalog.SystemId),
         };
-        copy.Remove();
-        DataCopy.RequireRoom(directory, catalog.Choose(recovery.Label, null).Bytes);
+        RemoveEarlier(directory, copy);
+        long bytes = catalog.Choose(recovery.Label, null).Bytes;
+        RequireNoObstacle(bytes);
+        DataCopy.RequireRoom(directory, bytes);
         Terminal.Outlive();
         using var interrupt = RemoveOn(PosixSignal.SIGINT, copy);
         using var terminate = RemoveOn(PosixSignal.SIGTERM, copy);
         try
         {
+            _running = copy;
             copy.Fetch(recovery);
             var result = copy.Replay(recovery, keepsWal: false);
             use(copy);
@@ -126,43 +190,63 @@ internal sealed class Drill(PgBackRest tool, Output output)
         {
             lock (_removing)
             {
+                _running = null;
                 copy.Remove();
             }
         }
     }
 
-    // The handler keeps the lock until the process ends, so that the command does not record the
-    // end of its server as a failure of the backup.
     private PosixSignalRegistration RemoveOn(PosixSignal signal, RestoredCopy copy) =>
         PosixSignalRegistration.Create(signal, _ =>
         {
             _removing.Enter();
-            try
-            {
-                Owner.AsOwner(() =>
-                {
-                    EndPrograms(copy);
-                    copy.Remove();
-                    return true;
-                });
-            }
-            catch (Exception e) when (e is CommandException or IOException)
-            {
-                output.Step("Warning", $"the copy stays until the next run: {e.Message}");
-            }
+            RemoveAtOnce(copy);
         });
+
+    // The caller keeps the lock until the process ends, so that the command does not record the end
+    // of its server as a failure of the backup.
+    private void RemoveAtOnce(RestoredCopy copy)
+    {
+        try
+        {
+            Owner.AsOwner(() =>
+            {
+                EndPrograms([.. Processes.ChildrenOf(Environment.ProcessId)], copy);
+                copy.Remove();
+                return true;
+            });
+        }
+        catch (Exception e) when (e is CommandException or IOException)
+        {
+            output.Step("Warning", $"the copy stays until the next run: {e.Message}");
+        }
+    }
+
+    // SIGKILL leaves pgBackRest at work on the copy, or the copy's server.
+    private void RemoveEarlier(string directory, RestoredCopy copy)
+    {
+        bool Restores(int pid) => Processes.TitleOf(pid) is var title
+            && title.Contains($" --stanza={PgBackRest.Stanza} ")
+            && title.Contains($" --pg1-path={directory} --set=");
+
+        if (Files.Exists(directory))
+        {
+            EndPrograms([.. Processes.All().Where(Restores)], copy);
+        }
+
+        copy.Remove();
+    }
 
     // pg_ctl is left to finish, so that the server which it starts can be found and stopped. This
     // thread starts no pg_ctl itself, because the command's thread would be root meanwhile.
-    private void EndPrograms(RestoredCopy copy)
+    private void EndPrograms(int[] programs, RestoredCopy copy)
     {
-        int[] children = [.. Processes.ChildrenOf(Environment.ProcessId)];
-        foreach (int pid in children.Where(pid => !Processes.TitleOf(pid).Contains("/pg_ctl ")))
+        foreach (int pid in programs.Where(pid => !Processes.TitleOf(pid).Contains("/pg_ctl ")))
         {
             _ = Libc.kill(pid, Terminate);
         }
 
-        Wait.For(output, Wait.Settling, () => children.Any(pid => Processes.StartOf(pid) != null)
+        Wait.For(output, Wait.Settling, () => programs.Any(pid => Processes.StartOf(pid) != null)
             ? "a program still works on the copy"
             : null);
         if (copy.Postmaster is { } postmaster)

@@ -4,6 +4,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Jobs;
 using PgRaft.Cli.Member;
 using PgRaft.Core.Failover;
@@ -72,7 +73,11 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                     ? session.Rows("SELECT * FROM pgraft.poolers ORDER BY address, name")
                     : [];
                 status["operations"] = RunningOperations.Read(session);
-                status["backups"] = BackupReport.Read(session);
+                var backups = BackupState.Read(session);
+                status["backups"] = backups?.ToJson();
+                BackupReport.Qualify(status, backups);
+                status["running_backup"] = RunningBackup.Read(session);
+                status["old_data"] = AsideReport.Read(session, status);
             }
         }
         catch (CommandException e)
@@ -201,10 +206,13 @@ internal sealed class Status(ClusterAccess cluster, Output output)
 
         if (status["backups"] is { } backups)
         {
-            lines.AddRange(["", BackupReport.TextOf(backups)]);
+            lines.AddRange(
+                ["", BackupReport.TextOf(backups), BackupReport.ProofOf(BackupState.Of(backups))]);
         }
 
+        lines.AddRange(RunningBackup.LinesOf(status["running_backup"]));
         lines.AddRange(RunningOperations.LinesOf(status["operations"]));
+        lines.AddRange(AsideReport.LinesOf(status["old_data"]));
         if (status["problems"] is JsonArray { Count: > 0 } problems)
         {
             lines.AddRange(["", .. problems.Select(problem => $"No answer from {problem}")]);

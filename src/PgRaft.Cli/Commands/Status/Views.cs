@@ -3,6 +3,7 @@
 // server that cannot be checked is a finding.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
+using PgRaft.Cli.Data;
 using PgRaft.Cli.Jobs;
 using PgRaft.Cli.Member;
 
@@ -62,6 +63,7 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             FROM pgraft.database d
             """);
         RestoreReason.Apply(result, cluster.Server);
+        BackupReport.Qualify(result, BackupState.Read(session));
         var (servers, logins) = (ServersOf(session).ToArray(), new LoginComparison());
         JsonNode[] findings =
         [

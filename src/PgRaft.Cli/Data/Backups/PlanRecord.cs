@@ -23,6 +23,9 @@ internal sealed class PlanRecord(Session session) : PlanStore
     [
         "last_backup_at", "restorable_from", "failed_at", "failure", "verified_at",
         "verify_failure", NotBefore,
+        "last_backup", "checked_at", "check_failure", "missing", "gap_found_at", "damaged_backup",
+        "warnings", "second_missing", "second_problem", "verify_since", "verify_obstacle",
+        "proven_at", "proof_seconds", "rival",
     ];
 
     private static readonly string[] SecondResults =
