@@ -64,8 +64,11 @@ check_versions()
 
 check_chart()
 {
+    # A chart can read only its own files.
+    cmp -s {docs/monitoring,"$CHART"}/pgraft.rules.yml || finding "$CHART/pgraft.rules.yml: copy it from docs/monitoring"
     if command -v helm >/dev/null; then
-        helm lint --quiet --strict "$CHART" --set witness.enabled=true,readReplicas=1,backups.repo=s3://a/b || bad=1
+        helm lint --quiet --strict "$CHART" --set witness.enabled=true,readReplicas=1,backups.repo=s3://a/b \
+            --set metrics.podMonitor=true,metrics.rules=true || bad=1
     fi
 }
 

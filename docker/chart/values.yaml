@@ -114,3 +114,5 @@ metrics:
   enabled: true
   # Needs the custom resources of the Prometheus operator.
   podMonitor: false
+  # pgraft's alerts, for what the PodMonitor scrapes.
+  rules: false

@@ -1,5 +1,5 @@
 # Alerts for pgraft. Each has a runbook of the same name in docs/recover/troubleshooting.md.
-# "promtool test rules pgraft.rules.test.yml" tests them.
+# "promtool test rules pgraft.*.test.yml" tests them.
 #
 # - They need one scrape job for each cluster, without other targets, whose name begins with pgraft:
 #   PgraftWorkerNotRunning finds servers that do not answer by that name.
@@ -207,3 +207,74 @@ groups:
           severity: critical
         annotations:
           summary: "WAL of {{ $labels.job }} has waited {{ $value | humanizeDuration }} for the archive"
+
+      - alert: PgraftBackupMetricsAbsent
+        expr: >-
+          (max by (job) (last_over_time(pgraft_backup_interval_seconds[1d]))
+          or max by (job) (pgraft_job_stalled{name="backup-plan"}))
+          unless max by (job) (pgraft_backup_interval_seconds)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No server of {{ $labels.job }} reports on its backups"
+
+      - alert: PgraftBackupNotArchiving
+        expr: max by (job) (pgraft_backup_archiving) == 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The primary of {{ $labels.job }} sends no WAL to the repository"
+
+      - alert: PgraftBackupUnknown
+        expr: time() - max by (job) (pgraft_backup_checked_time_seconds) > 1200
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The repository of {{ $labels.job }} has not been read for more than 20 minutes"
+
+      - alert: PgraftBackupNotRestorable
+        expr: max by (job) (pgraft_backup_restorable) == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The latest commits of {{ $labels.job }} cannot be restored"
+
+      - alert: PgraftBackupGap
+        expr: time() - max by (job) (pgraft_backup_gap_time_seconds) < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "A repository of {{ $labels.job }} has lost WAL or a backup"
+
+      - alert: PgraftBackupDamaged
+        expr: max by (job) (pgraft_backup_damaged) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "The last backup of {{ $labels.job }} has damaged pages"
+
+      - alert: PgraftBackupRival
+        expr: max by (job) (pgraft_backup_rival) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "Another cluster writes to the repository of {{ $labels.job }}"
+
+      - alert: PgraftBackupSecondFailed
+        expr: max by (job) (pgraft_backup_second_failed) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The second repository of {{ $labels.job }} is not up to date"
+
+      - alert: PgraftBackupTestOverdue
+        expr: time() - max by (job) (pgraft_backup_verify_due_time_seconds) > 2 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The test of a restore of {{ $labels.job }} is overdue"

@@ -99,6 +99,7 @@ public partial class MetricListTests
     [Trait("Category", "slow")]
     [InlineData("check", "rules", "pgraft.rules.yml")]
     [InlineData("test", "rules", "pgraft.rules.test.yml")]
+    [InlineData("test", "rules", "pgraft.backups.test.yml")]
     public async Task The_alerts_do_what_they_should(string verb, string what, string file)
     {
         var (status, output) = await PromtoolAsync(
@@ -111,7 +112,8 @@ public partial class MetricListTests
     [Fact]
     public void Every_alert_fires_in_a_test()
     {
-        string tests = File.ReadAllText(Path.Combine(Docs, "monitoring", "pgraft.rules.test.yml"));
+        string tests = string.Concat(
+            Directory.GetFiles($"{Docs}/monitoring", "*.test.yml").Select(File.ReadAllText));
         var fired = Fired().Matches(tests).Select(m => m.Groups[1].Value).Distinct();
 
         Assert.Equal(Alerts().Order(), fired.Order());
