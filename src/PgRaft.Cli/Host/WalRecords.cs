@@ -1,8 +1,9 @@
 // Finds the records of WAL that have a time: the ends of transactions, and restore points.
 //
-// pg_waldump would do this too, but only that of the WAL's own major version, and a repository is also
-// listed on hosts that lack it. The headers that are read here are the same in PostgreSQL 14 to 18
-// (xlogrecord.h, xlog_internal.h and xact.h), and WalRecordsTests compares the result with pg_waldump's.
+// pg_waldump would do this too, but only that of the WAL's own major version, and a repository is
+// also listed on hosts that lack it. The headers that are read here are the same in PostgreSQL 14
+// to 18 (xlogrecord.h, xlog_internal.h and xact.h), and HistoryTests compares the result with
+// pg_waldump's.
 // Threading: pure. Failure: InvalidDataException for bytes that are no such segment.
 using System.Runtime.InteropServices;
 
@@ -99,7 +100,8 @@ internal static class WalRecords
     private static bool MayHaveTime(List<byte> head) =>
         head.Count < RecordHeaderBytes || KindOf(head) is not null;
 
-    // The header names the resource manager, where 0 is XLOG and 1 is Transaction, and its operation.
+    // The header names the resource manager, where 0 is XLOG and 1 is Transaction, and its
+    // operation.
     private static (int TimeOffset, bool IsCommit)? KindOf(List<byte> head) =>
         (head[17], head[16] & (head[17] == 0 ? 0xF0 : 0x70)) switch
         {

@@ -14,6 +14,7 @@ internal sealed class Ledger : IAsyncDisposable
 
     // Whether the row with each number must be there, must be absent, or may be either.
     private readonly List<bool?> _rows = [];
+    private readonly List<Life> _lives = [];
     private int _commits;
     private int _pooledCommits;
 
@@ -30,6 +31,29 @@ internal sealed class Ledger : IAsyncDisposable
     ];
 
     public int Commits => Volatile.Read(ref _commits);
+
+    public DateTimeOffset Began { get; } = DateTimeOffset.UtcNow;
+
+    /// <summary>Returns the first differences between a model and the table's rows.</summary>
+    public static string[] Compare(bool?[] model, HashSet<string> rows) =>
+    [
+        .. model.Index().Where(row => row.Item == !rows.Contains($"{row.Index}"))
+            .Select(row => $"{row.Index} is {(row.Item!.Value ? "lost" : "there")}").Take(20),
+    ];
+
+    /// <summary>Returns the model as it was at a time before the last check.</summary>
+    public bool?[] At(DateTimeOffset time)
+    {
+        lock (_rows)
+        {
+            return
+            [
+                .. _lives.Select(life => time < life.Sent || time >= life.GoneFrom ? false
+                    : life.Acknowledged <= time && !(life.KeptUntil < time) ? true
+                    : (bool?)null),
+            ];
+        }
+    }
 
     /// <summary>Returns the model as it is now.</summary>
     public bool?[] Mark()
@@ -69,6 +93,8 @@ internal sealed class Ledger : IAsyncDisposable
     public async Task<bool?[]> CheckAsync(Site[] sites)
     {
         bool?[] model = Mark();
+        var marked = DateTimeOffset.UtcNow;
+        HashSet<string> found = [];
         foreach (var site in sites)
         {
             await Poll.UntilAsync(
@@ -76,13 +102,13 @@ internal sealed class Ledger : IAsyncDisposable
                 async () =>
                 {
                     var rows = (await site.TrySqlAsync("TABLE ledger")).Split('\n').ToHashSet();
-                    return model.Index().Where(row => row.Item == !rows.Contains($"{row.Index}"))
-                        .Select(row => $"{row.Index} is {(row.Item!.Value ? "lost" : "there")}")
-                        .Take(20).ToArray();
+                    found.UnionWith(rows);
+                    return Compare(model, rows);
                 },
                 differences => differences is [], TimeSpan.FromMinutes(1));
         }
 
+        NoteLosses(found, marked);
         return model;
     }
 
@@ -125,13 +151,38 @@ internal sealed class Ledger : IAsyncDisposable
         {
             number = _rows.Count;
             _rows.Add(null);
+            _lives.Add(new(DateTimeOffset.UtcNow));
         }
 
         await session.ExecuteAsync($"INSERT INTO ledger VALUES ({number})");
         lock (_rows)
         {
             _rows[number] = true;
+            _lives[number].Acknowledged = DateTimeOffset.UtcNow;
             _commits++;
         }
+    }
+
+    // Clients had the lost rows at least until the last of them was acknowledged, and no longer
+    // when the next row was.
+    private void NoteLosses(HashSet<string> found, DateTimeOffset marked)
+    {
+        lock (_rows)
+        {
+            var lost = _lives.Where((life, i) => life.Acknowledged < marked
+                && life.KeptUntil is null && !found.Contains($"{i}")).ToList();
+            var until = lost.Max(life => life.Acknowledged);
+            var next = _lives.Where(life => life.Sent > until).Min(life => life.Acknowledged);
+            lost.ForEach(life => (life.KeptUntil, life.GoneFrom) = (until, next));
+        }
+    }
+
+    private sealed record Life(DateTimeOffset Sent)
+    {
+        public DateTimeOffset? Acknowledged { get; set; }
+
+        public DateTimeOffset? KeptUntil { get; set; }
+
+        public DateTimeOffset? GoneFrom { get; set; }
     }
 }

@@ -24,7 +24,7 @@ public sealed class YearTests : LivedInTest
     private static readonly string[] Alone =
     [
         "restore", "recover", "backup end", "adopt", "run", "join --witness", "join --replica",
-        "join --pooler",
+        "join --pooler", "restore --separate",
     ];
 
     // Each of these happens once, if a newer version of PostgreSQL is staged.
@@ -34,15 +34,24 @@ public sealed class YearTests : LivedInTest
     private Administrator _person = null!;
     private Ledger _ledger = null!;
 
+    // The options that add the bucket as a second repository, if there is one.
+    private string[] _second = [];
+
     [Fact]
     [Trait("Category", "slow")]
-    public Task A_few_random_operations_lose_nothing() => RunAsync(seed: 7, operations: 8);
+    public Task A_few_random_operations_lose_nothing() =>
+        RunAsync(seed: 7, operations: 8, moments: 3, bucket: null);
 
     [Fact]
     [Trait("Category", "long")]
-    public Task A_year_of_random_operations_loses_nothing() => RunAsync(
-        Number("PGRAFT_YEAR_SEED") ?? Random.Shared.Next(),
-        Number("PGRAFT_YEAR_OPERATIONS") ?? 300);
+    public async Task A_year_of_random_operations_loses_nothing()
+    {
+        var bucket = await TestBucket.StartAsync();
+        Owned.Push(bucket);
+        await RunAsync(
+            Number("PGRAFT_YEAR_SEED") ?? Random.Shared.Next(),
+            Number("PGRAFT_YEAR_OPERATIONS") ?? 300, Number("PGRAFT_YEAR_MOMENTS") ?? 50, bucket);
+    }
 
     private static int? Number(string variable) =>
         int.TryParse(Environment.GetEnvironmentVariable(variable), out int number) ? number : null;
@@ -52,7 +61,7 @@ public sealed class YearTests : LivedInTest
 
     private static bool MayOverlap(string text) => OnAnyHost.Concat(OnStandby).Contains(text);
 
-    private async Task RunAsync(int seed, int operations)
+    private async Task RunAsync(int seed, int operations, int moments, TestBucket? bucket)
     {
         Tell($"seed {seed}");
         HasNewMajor = NewMajor.IsStaged;
@@ -67,19 +76,28 @@ public sealed class YearTests : LivedInTest
             await _person.ControlAsync(Sites[0], "restart");
         }
 
+        if (bucket is not null)
+        {
+            _second =
+                ["--second-repo", "s3://backups/a", "--second-repo-options", bucket.WriteOptions()];
+            await _person.CompleteAsync(primary, ["backup", "setup", .. _second]);
+        }
+
         Owned.Push(_ledger = new(Sites, Pooler));
         var plan = new Queue<string>(Plan(operations));
         operations = plan.Count;
         for (int round = 1; ; round++)
         {
             primary = await _person.RepairAsync();
-            await _ledger.AwaitCommitsAsync(1);
+            var end = DateTimeOffset.UtcNow;
+            await _ledger.AwaitCommitsAsync(2);
             await _ledger.CheckAsync(Sites);
             Array.ForEach([.. Sites.SelectMany(site => site.OldData)], Removal.Remove);
             Tell($"{operations - plan.Count} operations, {_ledger.Commits} commits: all is well");
             if (plan.Count == 0)
             {
                 Tell($"verbs: {string.Join(' ', _person.Verbs.Distinct().Order())}");
+                await RestoreMomentsAsync(primary, moments, end);
                 return;
             }
 
@@ -165,15 +183,40 @@ public sealed class YearTests : LivedInTest
             "upgrade --back" => day.UpgradeAndGoBackAsync(primary),
             "upgrade --finish" => day.UpgradeAsync(primary),
             "backup end" => EndAndResumeBackupsAsync(),
+            "restore --separate" => RehearseAsync(),
             _ => ReceiveGuestAsync(text, primary),
         };
+    }
+
+    private async Task RestoreMomentsAsync(Site primary, int count, DateTimeOffset end)
+    {
+        // Without servers the repositories no longer change, so their lists stay true.
+        await ArchiveAsync(primary);
+        await Task.WhenAll(Sites.Select(site => site.CrashAsync()));
+        var host = await NewHostAsync();
+        string[][] repos = [["--repo", Repo], [.. _second.Select(w => w.Replace("second-", ""))]];
+        foreach (string[] repo in repos.Where(each => each is not []))
+        {
+            await new Moments(host, repo, _ledger, Tell).RestoreAsync(count, end, _random);
+        }
+    }
+
+    // The rehearsal deletes all rows, which no moment of production may show.
+    private async Task RehearseAsync()
+    {
+        var host = await NewUnusedHostAsync();
+        await _person.CompleteAsync(
+            host, ["restore", "--separate", "--repo", Repo, .. host.Init[1..]], _random.Next(3));
+        await InsertAsync(host, 2);
+        await host.SqlAsync("DELETE FROM ledger; SELECT pg_switch_wal()");
+        await Owned.Pop().DisposeAsync();
     }
 
     private async Task EndAndResumeBackupsAsync()
     {
         await _person.CompleteAsync(Any(Sites), ["backup", "end"], _random.Next(3));
         await _person.CompleteAsync(
-            Any(Sites), ["backup", "setup", "--repo", Repo], _random.Next(3));
+            Any(Sites), ["backup", "setup", "--repo", Repo, .. _second], _random.Next(3));
     }
 
     private async Task ReceiveGuestAsync(string text, Site primary)

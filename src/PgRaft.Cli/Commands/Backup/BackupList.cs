@@ -1,5 +1,5 @@
-// pgraft backup list: the backups, and for each generation the times that can be restored. It asks the
-// same code as a restore does, so a restore refuses no time that is listed.
+// pgraft backup list: the backups, and for each generation the times that can be restored. It asks
+// the same code as a restore does, so a restore refuses no time that is listed.
 // Threading: one thread. Failure: CommandException.
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;

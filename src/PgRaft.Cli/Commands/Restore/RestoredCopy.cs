@@ -117,7 +117,7 @@ internal sealed class RestoredCopy(
         {
             output.Step(
                 "Warning",
-                $"the database {row!["datname"]} was being dropped then; to get it, go further back");
+                $"the database {row!["datname"]} was being dropped then; go further back");
         }
 
         LaterState.Take(session, directory, timeline, tool, recovery.Archive!);
@@ -229,7 +229,7 @@ internal sealed class RestoredCopy(
             ("recovery_target_timeline", $"{recovery.Timeline}"),
             ("recovery_target_action", "promote"), ("recovery_target_name", recovery.Point),
             ("recovery_target", recovery.LastRecord == 0 ? "immediate" : null),
-            ("recovery_target_lsn", recovery.LastRecord is > 0 and ulong at ? Wal.Format(at) : null),
+            ("recovery_target_lsn", recovery.LastRecord is > 0 and { } at ? Wal.Format(at) : null),
         ]);
         Preloaded.Write(Beside);
 

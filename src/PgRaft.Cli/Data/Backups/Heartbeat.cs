@@ -30,7 +30,8 @@ internal sealed record HeartbeatContent(DateTimeOffset At, DateTimeOffset? Quiet
                     Wal.ParseLsn($"{json["quiet_lsn"]}") ?? 0)
                 : null;
         }
-        catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException)
+        catch (Exception e)
+            when (e is JsonException or InvalidOperationException or FormatException)
         {
             return null;
         }

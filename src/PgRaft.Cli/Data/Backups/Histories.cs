@@ -105,10 +105,15 @@ internal sealed class Histories(History[] all)
         var after = ranges.Where(r => r.Range.From > time).Min(r => (DateTimeOffset?)r.Range.From);
         if (before is not [.., var last])
         {
+            if (after is not null)
+            {
+                throw new CommandException(
+                    ExitCode.Refused,
+                    $"the backups go back only to {PointInTime.TextOf(after.Value)}", SeeList);
+            }
+
             // This refuses if there is no backup yet at that time.
-            _ = after is null ? (named.LastOrDefault() ?? throw NoBackup()).Catalog.Choose(null, time)
-                : throw new CommandException(
-                    ExitCode.Refused, $"the backups go back only to {TextTable.Time(after)}", SeeList);
+            _ = (named.LastOrDefault() ?? throw NoBackup()).Catalog.Choose(null, time);
             throw new CommandException(
                 ExitCode.Failed, "the archived WAL ends before that target", SeeList);
         }
@@ -123,8 +128,8 @@ internal sealed class Histories(History[] all)
                 + SeeList);
     }
 
-    // Another history is a rival if it went on after the highest had begun. That is settled once the
-    // highest has outlived it, and has made a backup.
+    // Another history is a rival if it went on after the highest had begun. That is settled once
+    // the highest has outlived it, and has made a backup.
     private static History LatestOf(History[] named)
     {
         var highest = named.LastOrDefault() ?? throw NoBackup();

@@ -1,6 +1,6 @@
-// Timelines that followed one another without a lost commit, and the times that can be restored from
-// them. That is usually one generation of the cluster. Where the repository cannot show that a new
-// timeline has lost nothing, another history begins, and the time in between is a gap.
+// Timelines that followed one another without a lost commit, and the times that can be restored
+// from them. That is usually one generation of the cluster. Where the repository cannot show that a
+// new timeline has lost nothing, another history begins, and the time in between is a gap.
 //
 // All times come from the WAL and from the primary's heartbeat, and none from the times of files,
 // which change when a repository is copied.

@@ -1,0 +1,129 @@
+// Times and histories on real servers: a restore has what clients saw then, in whichever
+// generation.
+using System.Globalization;
+using System.Text.RegularExpressions;
+using PgRaft.Cli.Host;
+
+namespace PgRaft.Cli.Tests;
+
+[Trait("Category", "slow")]
+public sealed class HistoryTests : BackupTest
+{
+    [Fact]
+    public async Task Who_has_gone_back_too_far_goes_forward_and_can_take_that_back()
+    {
+        var site = await StartWithBackupAsync();
+        string early = await site.SqlAsync("SELECT now()");
+        await InsertAsync(site, 2);
+        await site.SqlAsync("CREATE DATABASE shop");
+        string right = await site.SqlAsync("SELECT now()");
+        await site.SqlAsync("DROP DATABASE shop");
+        await InsertAsync(site, 3);
+
+        await site.ExpectAsync(0, "this server alone", "restore", "--to", early);
+        await InsertAsync(site, 4);
+        Assert.Equal("1 4", await RowsAsync(site));
+
+        // A backup of the new generation may be under way.
+        await site.AwaitAsync(0, "of generation 0-", "restore", "--to", right);
+        Assert.Equal("1 2", await RowsAsync(site));
+        Assert.Equal("shop", await site.SqlInAsync("shop", "SELECT current_database()"));
+
+        var gap = (await site.JsonAsync("backup", "list"))["gaps"]![0]!;
+        string within = $"{((DateTimeOffset)gap["from"]!).AddMicroseconds(1):O}";
+        await site.AwaitAsync(3, "has a gap from", "restore", "--to", within);
+
+        await site.AwaitAsync(0, "of generation 1-", "restore", "--back");
+        Assert.Equal("1 4", await RowsAsync(site));
+    }
+
+    [Fact]
+    public async Task A_quiet_database_is_restored_to_a_time_after_its_last_commit()
+    {
+        var site = await StartWithBackupAsync();
+        await AwaitSavedAsync(site, "");
+        await InsertAsync(site, 2);
+        await ArchiveAsync(site);
+        string time = await site.SqlAsync("SELECT now()");
+        string snapshot = await site.SqlAsync("SELECT pg_current_snapshot()");
+
+        // The archive lacks the timelines below this one, which the copy must pass all the same.
+        string stray = $"{Directory.GetDirectories($"{Repo}/archive/pgraft")[0]}/00000009.history";
+        File.WriteAllText(stray, "1\t0/100\tanother cluster\n");
+        var host = await NewHostAsync();
+        await host.ExpectAsync(0, "copy runs", "restore", "--copy", "--repo", Repo, "--to", time);
+
+        Assert.Equal("1\n2", await Moments.ReadCopyAsync(host, "TABLE t"));
+        Assert.Equal(snapshot, await site.SqlAsync("SELECT pg_current_snapshot()"));
+        Assert.EndsWith(
+            "0000000A.history",
+            Assert.Single(Directory.GetFiles($"{host.Data}/pg_wal", "*.history")));
+    }
+
+    [Fact]
+    public async Task WAL_is_read_as_pg_waldump_reads_it_in_each_compression_of_pgBackRest()
+    {
+        var site = await NewHostAsync();
+        await site.CreateDatabaseAsync(
+            settings: "max_prepared_transactions = 2\nwal_level = logical\nautovacuum = off\n");
+        await site.SqlAsync("SELECT pg_switch_wal(), pg_replication_origin_create('o')");
+        await site.SqlAsync("BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'a'");
+        await site.SqlAsync("COMMIT PREPARED 'a'");
+        await site.SqlAsync("SELECT pg_replication_origin_session_setup('o'); CREATE TABLE u ()");
+        await site.SqlAsync("BEGIN; SAVEPOINT s; DROP TABLE u; ROLLBACK");
+        await site.SqlAsync(
+            "DO 'BEGIN FOR i IN 1..3000 LOOP PERFORM txid_current(); COMMIT; END LOOP; END'");
+        string name = await site.SqlAsync("SELECT pg_walfile_name(pg_switch_wal())");
+        string path = $"{site.Data}/pg_wal/{name}";
+        byte[] segment = File.ReadAllBytes(path);
+        ulong end = Wal.EndOfSegment(name, (ulong)segment.Length)!.Value;
+
+        var records = WalRecords.Read(_ => segment, end - (ulong)segment.Length, end);
+
+        string dump =
+            await Command.RunAsync("env", "TZ=UTC", $"{TestRun.BinDirectory}/pg_waldump", path);
+        Assert.InRange(records.Count, 3005, 3010);
+        Assert.Equal(
+            Regex.Matches(dump, @"lsn: (\S+), .*?desc: (COMMIT|ABORT|PREPARE).*? (\S+ \S+) UTC")
+                .Select(line => line.Groups).Select(parts => new TimedRecord(
+                    Wal.ParseLsn(parts[1].Value)!.Value,
+                    DateTimeOffset.Parse($"{parts[3]}Z", CultureInfo.InvariantCulture),
+                    parts[2].Value == "COMMIT")),
+            records);
+        foreach (string kind in (string[])["none", "gz", "lz4", "zst", "bz2"])
+        {
+            string file = await PushAsync(site, path, kind);
+            var (packed, extension) = (File.ReadAllBytes(file), Path.GetExtension(file));
+            Assert.True(
+                segment.SequenceEqual(Compression.Unpack(packed, extension, segment.Length)), kind);
+            Assert.Null(Compression.Unpack(packed[..1000], extension, segment.Length));
+            Assert.Null(Compression.Unpack(packed, extension, segment.Length / 2));
+        }
+    }
+
+    private async Task<string> PushAsync(Site site, string path, string kind)
+    {
+        string repo = $"{Repo} {kind}";
+        string[] options =
+        [
+            "--no-config", "--stanza=s", $"--repo1-path={repo}", $"--pg1-path={site.Data}",
+            $"--lock-path={repo}", "--log-level-file=off",
+        ];
+        await Command.TryRunAsServerUserAsync(Tool, [.. options, "--no-online", "stanza-create"]);
+        var pushed = await Command.TryRunAsServerUserAsync(
+            Tool, [.. options, $"--compress-type={kind}", "archive-push", path]);
+        Assert.True(pushed.Status == 0, pushed.Output);
+        return Directory.GetFiles(repo, "0*", SearchOption.AllDirectories).Single();
+    }
+
+    private async Task<Site> StartWithBackupAsync()
+    {
+        var (sites, _) = await StartAsync(1, "archive_mode = on\nautovacuum = off\n");
+        await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await Poll.UntilAsync(
+            "the backup is old enough",
+            () => sites[0].SqlAsync("SELECT now() > restorable_from FROM pgraft.backup_plan"),
+            answer => answer == "t");
+        return sites[0];
+    }
+}
