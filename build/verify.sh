@@ -151,7 +151,7 @@ check_durable_files()
     no_match '(^|[^.A-Za-z]|IO\.)File\.(Write|Append|Create|Move|Copy|Replace|OpenWrite)|\bDirectory\.Move|\bStreamWriter\b|\bFileMode\.(Create|Append|Truncate)' \
         $(sources '*.cs' -- src | grep -v '/PgRaft\.Consensus/Storage/') || bad=1
     no_match '(^|[^.A-Za-z]|IO\.)File\.Exists' $(sources '*.cs' -- src | grep -v '/PgRaft\.Cli/') || bad=1
-    no_match '\b(Dll|Library)Import\b' $(sources '*.cs' -- src/PgRaft.Cli | grep -vE '/(Libc|MappedFiles)\.cs$') || bad=1
+    no_match '\b(Dll|Library)Import\b' $(sources '*.cs' -- src/PgRaft.Cli | grep -vE '/(Libc|MappedFiles|Compression)\.cs$') || bad=1
     return "$bad"
 }
 
