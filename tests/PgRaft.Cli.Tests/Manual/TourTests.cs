@@ -46,6 +46,7 @@ public sealed partial class TourTests : ProgramTest
     [InlineData("backups")]
     [InlineData("restore")]
     [InlineData("staging")]
+    [InlineData("moment")]
     [InlineData("second site")]
     public Task The_other_pages_show_what_their_commands_print(string tour) => RunAsync(tour);
 

@@ -19,6 +19,7 @@ internal static class Tours
     private const string Join = "pgraft join 10.0.1.11 --token TOKEN";
     private const string Orders = "psql shop -c 'CREATE TABLE orders AS SELECT 1 AS id'";
     private const string Restore = "recover/restore.md";
+    private const string Moment = "recover/point-in-time.md";
     private const string Snapshots = "recover/snapshots.md";
     private const string SecondSite = "recover/second-site.md";
 
@@ -70,6 +71,7 @@ internal static class Tours
         ["backups"] = [Begin, "recover/backups.md", "operate/rotate.md"],
         ["staging"] = [Begin, "recover/staging.md"],
         ["restore"] = [Begin, Restore],
+        ["moment"] = [Begin, Moment],
         ["second site"] = [Begin, Snapshots, SecondSite],
     };
 
@@ -129,6 +131,10 @@ internal static class Tours
             (3, PutBack), (2, Start), (3, Start), (2, "pgraft status | grep 'takes writes'"),
             (1, Start)),
         ("recover/staging.md", "## Begin it", 1, "pgraft backup setup --repo /mnt/backups/shop"),
+        .. At(
+            Moment, "## See which times can be restored",
+            (1, "pgraft backup setup --repo /mnt/backups/shop"), (1, Orders), (1, NoteTheTime),
+            (1, "pgraft restore --to \"$(cat /mnt/earlier)\""), (1, "pgraft backup")),
         (SecondSite, "## Set it up", 1, Token),
         .. At(
             SecondSite, "## The first site is lost", (5, $"{Join} --replica --zone B"), (1, Orders),
