@@ -89,7 +89,10 @@ public sealed class HistoryChoiceTests
         Assert.Throws<CommandException>(() => Choose(null, "0-b"));
 
         _archive.BackUp(rehearsal);
-        Assert.Equal(2u, Choose(null).Timeline);
+        Assert.Throws<CommandException>(() => Choose(null));
+        _archive.Now += TimeSpan.FromDays(1);
+        _archive.BackUp(_first);
+        Assert.Equal(1u, Choose(null).Timeline);
     }
 
     [Fact]

@@ -26,7 +26,7 @@ internal sealed class ModelArchive
 
     public Dictionary<string, byte[]> Stored { get; } = [];
 
-    public DateTimeOffset Now { get; private set; } = new(2020, 1, 1, 0, 0, 0, TimeSpan.Zero);
+    public DateTimeOffset Now { get; set; } = new(2020, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
     public int Fetches { get; private set; }
 

@@ -109,6 +109,25 @@ internal sealed partial record Heartbeat(
         return true;
     }
 
+    /// <summary>Says that an earlier timeline is of this generation too. A restore archives one
+    /// before the generation has its identity, which would be listed as a history of its own.
+    /// </summary>
+    public static void Claim(PgBackRest tool, Session local, uint timeline)
+    {
+        string path = $"{tool.Directory}/{timeline:X8}.{GenerationId.Ask(local)}.sync.alive";
+        try
+        {
+            Files.WritePrivate(path, new HeartbeatContent(DateTimeOffset.UtcNow, null, 0).ToJson());
+            tool.Run("archive-push", path);
+        }
+        catch (CommandException)
+        {
+            // The list then has one more row, and a gap of a few seconds.
+        }
+
+        Files.Delete(path);
+    }
+
     /// <summary>Returns null if the file is damaged.</summary>
     public HeartbeatContent? Read(PgBackRest tool) =>
         HeartbeatContent.Parse(tool.Run("repo-get", Path));

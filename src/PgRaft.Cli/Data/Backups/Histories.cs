@@ -129,18 +129,22 @@ internal sealed class Histories(History[] all)
     }
 
     // Another history is a rival if it went on after the highest had begun. That is settled once
-    // the highest has outlived it, and has made a backup.
+    // one of them makes a backup a day after all others have ended. A shorter time would let a
+    // rehearsal win that still runs when production is lost.
     private static History LatestOf(History[] named)
     {
         var highest = named.LastOrDefault() ?? throw NoBackup();
-        var settled = highest.Catalog.Usable.LastOrDefault(highest.HasMade)?.Ended;
         History[] rivals =
         [
             .. named[..^1].Where(other => other.Catalog.Archive == highest.Catalog.Archive
-                && other.GoesBeyond(highest) && other.Ended is { } ended && !(ended < settled)
-                && ended > highest.Began),
+                && other.GoesBeyond(highest) && other.Ended > highest.Began),
+            highest,
         ];
-        return rivals is [] ? highest : throw Ambiguous("at the same time", [.. rivals, highest]);
+        bool HasOutlived(History one, History other) => one == other
+            || one.Catalog.Usable.LastOrDefault(one.HasMade)?.Ended > other.Ended?.AddDays(1);
+
+        return Array.Find(rivals, one => rivals.All(other => HasOutlived(one, other)))
+            ?? throw Ambiguous("at the same time", rivals);
     }
 
     private static CommandException NoBackup() =>
