@@ -113,6 +113,35 @@ public sealed class RestoreRefusalTests : LivedInTest
     }
 
     [Fact]
+    [Trait("Category", "long")]
+    public async Task A_repository_that_is_in_use_or_read_only_is_not_taken_over()
+    {
+        var site = await StartWithBackupAsync();
+        await site.CrashAsync();
+        Assert.Contains("a cluster still writes", await RestoreAroundAsync(
+            site, ["restore"], () => File.WriteAllTextAsync($"{Repo}/archive/pgraft/news", "")));
+        await site.ExpectAsync(0, "taken back", "undo");
+
+        var spare = await NewUnusedHostAsync();
+        await Command.RunAsync("chmod", "-R", "a-w", Repo);
+        try
+        {
+            await spare.ExpectAsync(5, "cannot write to the repository", RestoreOn(spare));
+            await spare.JsonAsync(RestoreOn(spare, "--separate"));
+            await InsertAsync(spare, 2);
+
+            // This is how the manual renews a separate cluster's data.
+            await spare.ExpectAsync(0, "", "remove", "--here");
+            await spare.JsonAsync([.. RestoreOn(spare, "--separate"), "--replace"]);
+            Assert.Equal("1", await RowsAsync(spare));
+        }
+        finally
+        {
+            await Command.RunAsync("chmod", "-R", "u+w", Repo);
+        }
+    }
+
+    [Fact]
     public async Task A_database_that_is_first_used_during_the_recovery_is_not_replaced()
     {
         await (await StartWithBackupAsync()).CrashAsync();

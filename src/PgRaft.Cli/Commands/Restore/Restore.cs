@@ -211,6 +211,27 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         }
 
         RequireNoRival();
+        if (Plan is { WasPrimary: false, IsSeparate: false })
+        {
+            RequireWritable();
+        }
+    }
+
+    // The file also shows to the watch of another host's restore that this one has come first.
+    private void RequireWritable()
+    {
+        string path = $"{Copy.ClusterFiles.Directory}/restore.begun";
+        Files.WritePrivate(path, "");
+        try
+        {
+            Tool.Run("archive-push", "--reset-pg1-path", path);
+        }
+        catch (CommandException e)
+        {
+            throw new CommandException(
+                ExitCode.Refused, "this host cannot write to the repository",
+                "Correct that. A cluster that only reads it needs --separate.", e.Message);
+        }
     }
 
     // If there was a failover since the restore began, the copy's new timeline would have the same
