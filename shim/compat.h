@@ -208,6 +208,14 @@ pgraft_flushed_lsn(void)
 #define PGRAFT_LONGEST_COMMAND MAXPGPATH
 #endif
 
+/* Since 17 the WAL summarizer keeps the WAL that it has not read. */
+#if PG_VERSION_NUM >= 170000
+#include "postmaster/walsummarizer.h"
+#define pgraft_unsummarized_lsn() GetOldestUnsummarizedLSN(NULL, NULL)
+#else
+#define pgraft_unsummarized_lsn() InvalidXLogRecPtr
+#endif
+
 /* All settings, sorted by name; the array is a copy since 16. */
 static inline struct config_generic **
 pgraft_all_settings(int *count)

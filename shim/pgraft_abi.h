@@ -24,7 +24,7 @@
 
 #include "pgraft_protocol.h"
 
-#define PGRAFT_ABI_VERSION			24u
+#define PGRAFT_ABI_VERSION			25u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -386,6 +386,15 @@ typedef struct PgraftDatabase
 	char		settings_problem[PGRAFT_ERROR_TEXT_BYTES];
 	int64_t		has_lost_settings;	/* 0 or 1: pgraft's own have vanished from the
 									 * files, and the server keeps their values */
+	int32_t		is_archive_failing; /* 0 or 1, as the next three; see wal/backlog.c */
+	int32_t		is_archiver_stuck;
+	int32_t		is_wal_piled_up;
+	int32_t		is_wal_paused;	/* it refuses writes, or receives no WAL */
+	int64_t		rewind_room_bytes;	/* beside WAL that has piled up; 0 = a rewind
+									 * would lose that WAL */
+	int64_t		dropped_unix_ms;	/* when unarchived WAL was dropped; 0 = never */
+	uint64_t	dropped_lsn;	/* where that gap begins; 0 = not known */
+	char		archive_failure[PGRAFT_ERROR_TEXT_BYTES];
 } PgraftDatabase;
 
 /*

@@ -290,6 +290,8 @@ has_something_to_commit(void)
 static pg_noinline void
 at_event_of_writer(XactEvent event)
 {
+	if (pgraft_is_paused() && event == XACT_EVENT_PRE_COMMIT && waits_without_timeout())
+		pgraft_await_end_of_pause();
 	if (!is_counted && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) &&
 		has_something_to_commit())
 		begin_commit();
@@ -321,7 +323,7 @@ at_event_of_writer(XactEvent event)
 static void
 at_transaction_event(XactEvent event, void *arg)
 {
-	if (is_counted || TransactionIdIsValid(MyProc->xid))
+	if (is_counted || TransactionIdIsValid(MyProc->xid) || pgraft_is_paused())
 		at_event_of_writer(event);
 }
 
@@ -379,6 +381,8 @@ process_utility(PlannedStmt *planned, const char *query, bool is_read_only_tree,
 	 */
 	if (!IsA(statement, TransactionStmt) && !IsA(statement, VariableSetStmt))
 		pgraft_look_before_reading();
+	if (pgraft_is_paused())
+		pgraft_pause_statement(planned);
 	if (unlikely(is_seen_too_late(statement)))
 	{
 		if (context == PROCESS_UTILITY_TOPLEVEL && !IsTransactionBlock() && !is_counted &&
@@ -398,6 +402,13 @@ void
 pgraft_gate_tell(void)
 {
 	ConditionVariableBroadcast(&pgraft_gate->renewed);
+}
+
+/* A signal handler may call this. */
+bool
+pgraft_is_committing(void)
+{
+	return client_messages != 0;
 }
 
 /* Closes the gate permanently: this server writes no more in its epoch. */
@@ -425,6 +436,8 @@ pgraft_gate_init(PgraftGate *gate)
 	gate->permit = was_managed || pgraft_has_role() ? 0 : PGRAFT_PERMIT_NOT_NEEDED;
 	pg_atomic_init_u32(&gate->committing, 0);
 	pg_atomic_init_u32(&gate->terminated, 0);
+	pg_atomic_init_u32(&gate->pause, PGRAFT_PAUSE_NONE);
+	pg_atomic_init_u32(&gate->is_receiver_held, 0);
 	pg_atomic_init_u64(&gate->unconfirmed_lsn, 0);
 	pg_atomic_init_u64(&gate->confirmed_commit, 0);
 	pg_atomic_init_u32(&gate->caller_pid, 0);
@@ -440,6 +453,7 @@ pgraft_gate_install(void)
 {
 	RegisterXactCallback(at_transaction_event, NULL);
 	pgraft_reads_install();
+	pgraft_pause_install();
 	previous_utility_hook = ProcessUtility_hook;
 	ProcessUtility_hook = process_utility;
 }

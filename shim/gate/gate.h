@@ -9,6 +9,8 @@
 
 #include "shared/shared.h"
 
+#include "nodes/plannodes.h"
+
 /* ---- gate.c: who may commit ---- */
 
 /* How long a session waits for a permit, or for standbys after the commit record. */
@@ -27,6 +29,7 @@ extern void pgraft_gate_init(PgraftGate *gate);
 extern void pgraft_gate_install(void);
 extern void pgraft_gate_tell(void);
 extern void pgraft_gate_close(void);
+extern bool pgraft_is_committing(void);
 extern uint32 pgraft_permit_wait_event(void);
 
 static inline uint64
@@ -50,6 +53,27 @@ pgraft_permit_allows(uint64 permit, bool may_be_held)
 extern void pgraft_reads_install(void);
 extern void pgraft_look_before_reading(void);
 extern void pgraft_look_as_primary(void);
+
+/* ---- pause.c: no WAL while there is no room for it ---- */
+
+typedef enum PgraftPause
+{
+	PGRAFT_PAUSE_NONE,
+	PGRAFT_PAUSE_WRITES,
+	PGRAFT_PAUSE_ALL			/* reads of users' tables are refused too */
+} PgraftPause;
+
+extern void pgraft_pause_install(void);
+extern void pgraft_set_pause(PgraftPause pause);
+extern void pgraft_pause_statement(const PlannedStmt *plan);
+extern void pgraft_pause_function(Oid function);
+extern void pgraft_await_end_of_pause(void);
+
+static inline bool
+pgraft_is_paused(void)
+{
+	return unlikely(pg_atomic_read_u32(&pgraft_gate->pause) != PGRAFT_PAUSE_NONE);
+}
 
 /* ---- unconfirmed.c: commits that other sessions must not see yet ---- */
 

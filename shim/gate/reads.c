@@ -26,6 +26,7 @@
 #include "executor/executor.h"
 #include "libpq/auth.h"
 #include "libpq/libpq-be.h"
+#include "replication/logicalworker.h"
 #include "replication/walsender.h"
 #include "tcop/tcopprot.h"
 
@@ -171,6 +172,8 @@ static void
 executor_start(QueryDesc *query, int flags)
 {
 	look();
+	if (pgraft_is_paused() && !(flags & EXEC_FLAG_EXPLAIN_ONLY) && !IsLogicalWorker())
+		pgraft_pause_statement(query->plannedstmt);
 	next_executor_start(query, flags);
 }
 
@@ -192,6 +195,8 @@ at_object_access(ObjectAccessType access, Oid class_id, Oid object_id, int sub_i
 {
 	if (unlikely(debug_query_string == NULL) && access == OAT_FUNCTION_EXECUTE)
 		look();
+	if (pgraft_is_paused() && access == OAT_FUNCTION_EXECUTE)
+		pgraft_pause_function(object_id);
 	if (previous_access_hook)
 		previous_access_hook(access, class_id, object_id, sub_id, arg);
 }

@@ -23,6 +23,7 @@
  */
 #include "replication/replication.h"
 
+#include <sys/eventfd.h>
 #include <sys/random.h>
 
 #include "replication/walreceiver.h"
@@ -34,6 +35,9 @@
 
 /* PostgreSQL gets so long to replay what it has, and to end the receiver itself. */
 #define OWN_TIME_MS 100
+
+/* A receiver that is held looks so often whether it may continue. */
+#define HELD_MS 100
 
 static int64 ordered_ms = 0;
 static WalReceiverFunctionsType receiver_functions;
@@ -155,6 +159,22 @@ conninfo_without_token(WalReceiverConn *connection)
 }
 
 /*
+ * A standby without room (backlog.c) pretends that nothing has come.  PostgreSQL then flushes its
+ * WAL, handles signals, and waits for a descriptor, so it gets one that is always readable.
+ */
+static int
+receive_nothing(pgsocket *wait_fd)
+{
+	static int	readable = -1;
+
+	if (readable < 0 && (readable = eventfd(1, EFD_CLOEXEC)) < 0)
+		ereport(ERROR, (errmsg("pgraft: could not create an eventfd: %m")));
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, HELD_MS, PG_WAIT_EXTENSION);
+	*wait_fd = readable;
+	return 0;
+}
+
+/*
  * Takes the messages about the primary's slots out of the stream, because PostgreSQL does not
  * know them.
  */
@@ -163,6 +183,8 @@ receive_without_slots(WalReceiverConn *connection, char **buffer, pgsocket *wait
 {
 	int			size;
 
+	if (MyBackendType == B_WAL_RECEIVER && pg_atomic_read_u32(&pgraft_gate->is_receiver_held))
+		return receive_nothing(wait_fd);
 	do
 		size = next_receive(connection, buffer, wait_fd);
 	while (MyBackendType == B_WAL_RECEIVER && pgraft_receive_slots(size > 0 ? *buffer : NULL, size));

@@ -227,4 +227,5 @@ pgraft_look_at_database(RecoveryState state, PgraftDatabase *seen)
 	pgraft_look_at_settings(seen);
 	seen->is_recovered = pgraft_is_recovered();
 	seen->unarchived = pgraft_count_unarchived();
+	pgraft_look_at_backlog(seen);
 }

@@ -48,6 +48,7 @@ bool		pgraft_manage_replication = false;
 char	   *pgraft_role = "";
 char	   *pgraft_role_change_command = "";
 char	   *pgraft_clone_command = "";
+int			pgraft_archive_overflow = PGRAFT_OVERFLOW_PAUSE;
 
 static char *shown_address = "";
 static char *zone = "";
@@ -254,6 +255,11 @@ define_security(void)
 static void
 define_replication(GucStringAssignHook assign_role)
 {
+	static const struct config_enum_entry overflows[] = {
+		{"pause", PGRAFT_OVERFLOW_PAUSE, false}, {"gap", PGRAFT_OVERFLOW_GAP, false},
+		{NULL, 0, false}
+	};
+
 	define_bool("pgraft.manage_replication",
 				"Keep the database available: appoint its primary, and make the others follow.",
 				&pgraft_manage_replication, PGC_SIGHUP);
@@ -281,6 +287,9 @@ define_replication(GucStringAssignHook assign_role)
 							   "Shell command that restores a base backup into %p, in place of pg_basebackup.",
 							   NULL, &pgraft_clone_command, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY,
 							   pgraft_keep_string, NULL, NULL);
+	define_enum("pgraft.archive_overflow",
+				"What happens when WAL that is not archived has nearly filled the disk: writes pause, or the archive gets a gap.",
+				&pgraft_archive_overflow, overflows, PGC_SIGHUP);
 	define_string("pgraft.shared_settings",
 				  "Names of the settings that this server has from the cluster; set by pgraft.",
 				  &shared_settings, PGC_SIGHUP, NULL);

@@ -39,6 +39,11 @@ extern bool pgraft_manage_replication;
 extern char *pgraft_role;
 extern char *pgraft_role_change_command;
 extern char *pgraft_clone_command;
+extern int	pgraft_archive_overflow;
+
+/* These are the values of pgraft.archive_overflow. */
+#define PGRAFT_OVERFLOW_PAUSE 0
+#define PGRAFT_OVERFLOW_GAP 1
 
 extern struct config_generic *pgraft_find_setting(const char *name);
 extern void pgraft_define_settings(GucStringAssignHook assign_role);

@@ -21,9 +21,8 @@
 /* A file is overdue after this time, which is also when the archiver tries again. */
 #define OVERDUE_S 60
 
-/* The names of the files that wait, in the current memory context. */
-List *
-pgraft_list_ready_wal(void)
+static List *
+list_files(const char *status)
 {
 	DIR		   *dir = AllocateDir(STATUS_DIR);
 	struct dirent *entry;
@@ -33,11 +32,48 @@ pgraft_list_ready_wal(void)
 	{
 		const char *suffix = strrchr(entry->d_name, '.');
 
-		if (suffix != NULL && strcmp(suffix, READY) == 0)
+		if (suffix != NULL && strcmp(suffix, status) == 0)
 			names = lappend(names, pnstrdup(entry->d_name, suffix - entry->d_name));
 	}
 	FreeDir(dir);
 	return names;
+}
+
+/* The names of the files that wait, in the current memory context. */
+List *
+pgraft_list_ready_wal(void)
+{
+	return list_files(READY);
+}
+
+static int
+compare_names(const ListCell *one, const ListCell *other)
+{
+	return strcmp(lfirst(one), lfirst(other));
+}
+
+/* The segments that are ".ready" or ".done", in the order in which the archiver takes them. */
+List *
+pgraft_list_segments(const char *status)
+{
+	List	   *names = NIL;
+	ListCell   *cell;
+
+	foreach(cell, list_files(status))
+		if (IsXLogFileName((char *) lfirst(cell)))
+			names = lappend(names, lfirst(cell));
+	list_sort(names, compare_names);
+	return names;
+}
+
+XLogSegNo
+pgraft_segment_of(const char *name)
+{
+	TimeLineID	timeline;
+	XLogSegNo	segment;
+
+	XLogFromFileName(name, &timeline, &segment, wal_segment_size);
+	return segment;
 }
 
 static int
@@ -70,7 +106,8 @@ judge_backlog(int overdue)
 		.code = "archive_behind",
 		.text = psprintf("%d WAL files have waited for this server's archiver for more than a minute%s", overdue,
 						 is_at_risk ? ": if this server is lost, the archive can have a gap" : ""),
-		.advice = "See this server's log for the error of the archiver. If the archive has these files already, set \"restore_command\", so that pgraft can see that."
+		.advice = psprintf("Repair the archive; \"pgraft status\" and this server's log have the error. If the files nearly fill the disk, %s, as \"pgraft.archive_overflow\" says.",
+						   pgraft_archive_overflow == PGRAFT_OVERFLOW_GAP ? "they are dropped" : "writes pause")
 	};
 }
 
@@ -92,7 +129,7 @@ pgraft_judge_archive(int32 *count)
 			.subject = "archive_mode",
 			.severity = "critical",
 			.code = "archive_gap",
-			.text = "this server was rewound or copied before it had archived all its WAL: the archive can have a gap",
+			.text = "this server has dropped WAL that it had not archived, for lack of room or in a rewind or a copy: the archive can have a gap",
 			.advice = psprintf("%s lists the files. If the archive lacks one of them, make a new base backup. Then remove the list.",
 							   pgraft_marker_path(PGRAFT_MARKER_DROPPED))
 		};

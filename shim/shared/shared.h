@@ -85,6 +85,8 @@ typedef struct PgraftGate
 	uint64		permit;
 	pg_atomic_uint32 committing;
 	pg_atomic_uint32 terminated;
+	pg_atomic_uint32 pause;		/* PgraftPause */
+	pg_atomic_uint32 is_receiver_held;	/* see wal/backlog.c */
 	pg_atomic_uint64 unconfirmed_lsn;
 	pg_atomic_uint64 confirmed_commit;	/* the end of a recent one; see wal_mark.c */
 	ConditionVariable renewed;

@@ -15,6 +15,7 @@
 
 wal_name=$1 wal_path=$2 archive_command=$3 restore_command=${4-} fetched=${5-}
 member=$PGRAFT_MEMBER_DIR
+output=$member/archive_output is_captured=false said=''
 
 refuse()
 {
@@ -25,6 +26,38 @@ refuse()
 archive()
 {
     /bin/sh -c "$archive_command" sh
+}
+
+# Passes the command's output on to the log, and keeps what says most: the first error, or else the
+# last line. A line that ends with a colon continues in the next.
+pass_on_output()
+{
+    has_error=false
+    read -r line
+    while read -r line || [ -n "$line" ]; do
+        printf '%s\n' "$line" >&2
+        case $has_error,$line in
+            false,*ERROR:\ *) said=${line#*ERROR: } has_error=true ;;
+            false,?*) said=$line ;;
+            true,?*) [ "$said" = "${said%:}" ] || said="$said $line" ;;
+        esac
+    done
+}
+
+# The output goes to a file, because a pipe would wait for processes that the command leaves behind.
+# The file's first line, the last failure, stays meanwhile. Writing it shows that the disk has room.
+archive_with_output()
+{
+    last=''
+    [ ! -f "$output" ] || read -r last <"$output"
+    if [ ! -e "$member/database" ] || ! printf '%s\n' "$last" 2>/dev/null >"$output"; then
+        archive
+        return
+    fi
+    archive >>"$output" 2>&1
+    result=$? is_captured=true
+    pass_on_output <"$output"
+    return "$result"
 }
 
 is_inherited()
@@ -76,11 +109,14 @@ learn_whether_it_refuses()
 
 [ ! -e standby.signal ] || [ -e "$member/inherited" ] || refuse " before this server is a member of its cluster"
 await_registration
-archive
+archive_with_output
 status=$?
 if [ "$status" = 0 ]; then
     learn_whether_it_refuses
 elif [ "$status" -le 125 ] && is_inherited && is_in_archive; then
     status=0
+fi
+if $is_captured; then
+    { [ "$status" = 0 ] || printf 'status %s%.400s\n' "$status" "${said:+: $said}"; } >"$output"
 fi
 exit "$status"

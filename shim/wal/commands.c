@@ -16,6 +16,7 @@
  */
 #include "wal/wal.h"
 
+#include "gate/gate.h"
 #include "utils/memutils.h"
 
 /* With this value for %r, a restore_command removes no files from the archive. */
@@ -24,6 +25,7 @@
 static char *restore_setting;
 static char *archive_setting;
 static int	archive_mode_setting;
+static int	archive_timeout_setting;
 static bool is_managed;
 
 /*
@@ -140,6 +142,13 @@ assign_managed(bool newval, void *extra)
 	derive_commands(restore_setting, archive_setting);
 }
 
+/* The worker causes a reload when a pause of writes begins or ends (pause.c). */
+static void
+assign_timeout(int newval, void *extra)
+{
+	XLogArchiveTimeout = MyBackendType == B_CHECKPOINTER && pgraft_is_paused() ? 0 : newval;
+}
+
 static const char *
 show_archive(void)
 {
@@ -169,12 +178,17 @@ pgraft_archive_mode(void)
 void
 pgraft_wrap_commands(void)
 {
+	struct config_int *timeout = (struct config_int *) pgraft_find_setting("archive_timeout");
+
 	if (setenv("PGRAFT_RESTORE", pgraft_restore_script, 1) != 0 ||
 		setenv("PGRAFT_ARCHIVE", pgraft_archive_script, 1) != 0 ||
 		setenv("PGRAFT_MEMBER_DIR", pgraft_data_dir_path(), 1) != 0)
 		ereport(FATAL, (errmsg("pgraft: could not set an environment variable: %m")));
 	archive_mode_setting = XLogArchiveMode;
 	((struct config_enum *) pgraft_find_setting("archive_mode"))->variable = &archive_mode_setting;
+	archive_timeout_setting = XLogArchiveTimeout;
+	timeout->variable = &archive_timeout_setting;
+	timeout->assign_hook = assign_timeout;
 	(void) take_over("restore_command", &restore_setting, assign_restore);
 	take_over("archive_command", &archive_setting, assign_archive)->show_hook = show_archive;
 	((struct config_bool *) pgraft_find_setting("pgraft.manage_replication"))->assign_hook = assign_managed;

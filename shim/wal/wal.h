@@ -42,6 +42,13 @@ extern void pgraft_inherit_wal(void);
 extern void pgraft_tend_archiver(void);
 extern int32 pgraft_count_unarchived(void);
 
+/* ---- backlog.c, old_segments.c: room for what is not archived ---- */
+
+extern long pgraft_tend_backlog(void);
+extern void pgraft_look_at_backlog(PgraftDatabase *seen);
+extern bool pgraft_remove_old_segments(XLogSegNo kept_from, bool must_drop);
+extern void pgraft_look_at_dropped(PgraftDatabase *seen);
+
 /* ---- new_timeline.c: which names are archived ---- */
 
 extern bool pgraft_has_history(TimeLineID timeline);

@@ -311,7 +311,7 @@ serve(void)
 			reload();
 		follow_core();
 		pgraft_keep_wal_marks();
-		wait_for_event(-1);
+		wait_for_event(pgraft_tend_backlog());
 	}
 }
 

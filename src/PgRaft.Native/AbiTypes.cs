@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 24;
+    public const uint Version = 25;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -158,6 +158,14 @@ internal unsafe struct PgraftDatabase
     public fixed byte PendingSettings[Abi.ErrorTextBytes];
     public fixed byte SettingsProblem[Abi.ErrorTextBytes];
     public long HasLostSettings;
+    public int IsArchiveFailing;
+    public int IsArchiverStuck;
+    public int IsWalPiledUp;
+    public int IsWalPaused;
+    public long RewindRoomBytes;
+    public long DroppedUnixMs;
+    public ulong DroppedLsn;
+    public fixed byte ArchiveFailure[Abi.ErrorTextBytes];
 }
 
 [StructLayout(LayoutKind.Sequential)]

@@ -224,6 +224,8 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             IsDelayed = seen->IsDelayed != 0,
             IsRecovered = seen->IsRecovered != 0,
             Unarchived = seen->Unarchived,
+            Archive = ArchiveOf(seen),
+            RewindRoomBytes = seen->RewindRoomBytes,
             HasSettingsError = seen->HasSettingsError != 0,
             HasLostSettings = seen->HasLostSettings != 0,
             HasLowLimits = seen->HasLowLimits != 0,
@@ -236,6 +238,19 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
                 *seen->SettingsProblem == 0 ? null : CText.Read(seen->SettingsProblem)),
         };
     }
+
+    private static ArchiveState ArchiveOf(PgraftDatabase* seen) => new()
+    {
+        IsFailing = seen->IsArchiveFailing != 0,
+        IsStuck = seen->IsArchiverStuck != 0,
+        IsPiledUp = seen->IsWalPiledUp != 0,
+        IsPaused = seen->IsWalPaused != 0,
+        Failure = *seen->ArchiveFailure == 0
+            ? null
+            : ArchiveState.WithoutSecrets(CText.Read(seen->ArchiveFailure)),
+        DroppedUnixMs = seen->DroppedUnixMs,
+        DroppedLsn = seen->DroppedLsn,
+    };
 
     [LibraryImport("libc", EntryPoint = "clock_gettime")]
     private static partial int ReadClock(int clock, out TimeSpec time);

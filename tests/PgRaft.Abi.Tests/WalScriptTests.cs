@@ -203,6 +203,30 @@ public sealed class WalScriptTests : IDisposable
         Assert.Equal(0, Archive("exit 3"));
     }
 
+    [Theory]
+    [InlineData("exit 3", "status 3\n")]
+    [InlineData("echo one; printf '%%s two' >&2; false", "status 1: %s two\n")]
+    [InlineData("printf 'P00 ERROR: put:\\n  403\\nheaders\\n'; false", "status 1: put: 403\n")]
+    [InlineData("grep -qx earlier member/archive_output", "")]
+    public void The_last_failure_is_kept_until_the_command_has_ended(string command, string kept)
+    {
+        Write("member/database", "{}");
+        Write("member/archive_output", "earlier\n");
+
+        Archive(command);
+
+        Assert.Equal(kept, File.ReadAllText($"{_data}/member/archive_output"));
+    }
+
+    [Fact]
+    public void A_file_is_archived_although_there_is_no_room_for_the_commands_output()
+    {
+        Write("member/database", "{}");
+        File.CreateSymbolicLink($"{_data}/member/archive_output", "/dev/full");
+
+        Assert.Equal(0, Archive("echo archived"));
+    }
+
     private void Write(string name, string text) => File.WriteAllText($"{_data}/{name}", text);
 
     private int Restore(string name, string command) => Run("restore", name, "fetched", command);

@@ -328,6 +328,14 @@ print_database(void)
 	FIELD(PgraftDatabase, pending_settings);
 	FIELD(PgraftDatabase, settings_problem);
 	FIELD(PgraftDatabase, has_lost_settings);
+	FIELD(PgraftDatabase, is_archive_failing);
+	FIELD(PgraftDatabase, is_archiver_stuck);
+	FIELD(PgraftDatabase, is_wal_piled_up);
+	FIELD(PgraftDatabase, is_wal_paused);
+	FIELD(PgraftDatabase, rewind_room_bytes);
+	FIELD(PgraftDatabase, dropped_unix_ms);
+	FIELD(PgraftDatabase, dropped_lsn);
+	FIELD(PgraftDatabase, archive_failure);
 }
 
 static void

@@ -2,6 +2,7 @@
 // primary would make a second one.
 // Threading: as the session. Failure: CommandException.
 using Npgsql;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Client;
 
@@ -19,9 +20,12 @@ internal static class LivingPrimary
 
         try
         {
-            return (string?)server.Value("""
+            return (string?)server.Value($"""
                 (SELECT 'node ' || current_setting('pgraft.node_id') || ' hears that node '
-                    || primary_id::text || ' takes writes' FROM pgraft.database WHERE takes_writes)
+                    || primary_id::text
+                    || CASE WHEN takes_writes THEN ' takes writes' ELSE ' is the primary' END
+                FROM pgraft.database d
+                WHERE (to_json(d) ->> 'reason_code' = '{ReasonCodes.ArchiveFull}' OR takes_writes))
                 """);
         }
         catch (CommandException e) when (e.SqlState is PostgresErrorCodes.CannotConnectNow

@@ -33,8 +33,10 @@ internal sealed record SummaryRow(
     public static SummaryRow Of(JsonObject result) =>
         result.Deserialize(ViewJson.Default.SummaryRow)!;
 
-    /// <summary>It is null if writes work.</summary>
-    public string? WhyNoWrites => TakesWrites == true ? null : Reason;
+    /// <summary>It is null if writes work. A pause for the archive does not count, because the
+    /// primary still serves readers and the program.</summary>
+    public string? WhyNoWrites =>
+        TakesWrites == true || ReasonCode == ReasonCodes.ArchiveFull ? null : Reason;
 }
 
 /// <summary>The row of pgraft.restart.</summary>

@@ -185,6 +185,8 @@ internal sealed class Admission(ClusterAccess cluster, TimeSpan stallLimit, Outp
             bool isSettled = isReplica || voters.Length < 3
                 ? own.Sync != "async"
                 : SummaryRow.Of(database).State is "healthy" or "maintenance"
+                    || primary.ReadDatabase().ReasonCode
+                        is ReasonCodes.ArchiveFailing or ReasonCodes.ArchiveFull
                     || voters.Any(m => m.Note is not null);
             return isSettled || following.Elapsed > OthersLimit ? null : $"{database["reason"]}";
         });

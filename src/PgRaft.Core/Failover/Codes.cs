@@ -25,6 +25,12 @@ public static class ReasonCodes
     /// <summary>All members are well, but the loss of one would stop writes.</summary>
     public const string SurvivesNoLoss = "survives_no_loss";
 
+    /// <summary>A server's WAL is not archived, and nothing else is wrong.</summary>
+    public const string ArchiveFailing = "archive_failing";
+
+    /// <summary>Writes are paused, because such WAL has nearly filled the primary's disk.</summary>
+    public const string ArchiveFull = "archive_full";
+
     /// <summary>Automatic failover is paused.</summary>
     public const string Maintenance = "maintenance";
 

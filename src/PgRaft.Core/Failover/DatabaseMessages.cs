@@ -194,6 +194,9 @@ public sealed record DatabaseReport
     /// <summary>Of a read replica: the revision of the records that it has; null = it runs release
     /// 1.3, and cannot read any.</summary>
     public long? RecordsRevision { get; init; }
+
+    /// <summary>See <see cref="ServerState.Archive"/>. Since release 1.4.</summary>
+    public ArchiveState Archive { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in

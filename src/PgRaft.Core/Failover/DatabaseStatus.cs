@@ -19,7 +19,7 @@ public enum DatabaseState
     /// <summary>Writes work, and a primary that fails is not replaced.</summary>
     Maintenance,
 
-    /// <summary>There is a primary, and its commits wait.</summary>
+    /// <summary>There is a primary, and its commits wait or its writes are paused.</summary>
     CommitsWait,
 
     /// <summary>No server may commit.</summary>

@@ -22,7 +22,7 @@ public enum EventKind
     /// <summary>The mode or another rule has changed.</summary>
     Rules = 4,
 
-    /// <summary>Automatic failover is suspended, or resumes.</summary>
+    /// <summary>Automatic failover is suspended or resumes, or the archive has a gap.</summary>
     Maintenance = 5,
 
     /// <summary>Commits have less protection than the rules ask for, or all of it again.</summary>
@@ -85,7 +85,8 @@ public sealed record FailoverEvent
     /// <summary>Node id of the primary after; 0 = there is none yet.</summary>
     public int To { get; init; }
 
-    /// <summary>The end of the old primary's WAL, as far as it was heard; 0 = not known.</summary>
+    /// <summary>The end of the old primary's WAL, as far as it was heard, or the start of a gap in
+    /// the archive; 0 = not known.</summary>
     public ulong FromLsn { get; init; }
 
     /// <summary>Up to where the new primary has that WAL; 0 = not known.</summary>

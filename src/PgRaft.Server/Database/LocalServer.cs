@@ -50,13 +50,12 @@ internal sealed class LocalServer(
         var permit = database.Permit;
         var server = await database.GetStateAsync().ConfigureAwait(false);
         int newest = Math.Max(Math.Max(server.Timeline, server.NeededTimeline), 1);
-        return server with
+        return _problems.AddTo(server, database.NowMs) with
         {
             Permit = permit,
             Timelines = TimelineFiles.Read(databaseDirectory, newest),
             IsRestored = _isRestored,
             AimsAtRemovedTimeline = _aimsAtRemovedTimeline,
-            Problem = _problems.Find(server, database.NowMs),
         };
     }
 

@@ -73,6 +73,7 @@ internal static class ReportExchange
                 HasLostCommits = report.HasLostCommits
                     || OldSentences.CodeOf(report.Note) == NoteCodes.LostCommits,
                 Problem = OneLine(report.Problem),
+                Archive = report.Archive with { Failure = OneLine(report.Archive.Failure) },
                 Waiting = OneLine(report.Waiting),
                 Unfit = OneLine(report.Unfit),
                 Settings = report.Settings with

@@ -30,8 +30,9 @@ internal sealed class ServerProblems(string databaseDirectory)
     private long _nextLookMs;
     private Task<DiskSpace?>[] _looks = [];
 
-    /// <summary>What is wrong with the server, for people; null = nothing.</summary>
-    public string? Find(ServerState seen, long nowMs)
+    /// <summary>Adds what is wrong with the server. The member judges the disk for WAL, because
+    /// the archive may be what fills it.</summary>
+    public ServerState AddTo(ServerState seen, long nowMs)
     {
         if (nowMs >= _nextLookMs && _looks.All(l => l.IsCompleted))
         {
@@ -40,13 +41,21 @@ internal sealed class ServerProblems(string databaseDirectory)
         }
 
         int times = seen.Role == ServerRole.Primary ? 1 : 2;
-        return seen.Crashes > MostCrashes ? "its server has crashed three times within a minute"
+        bool IsLow(Task<DiskSpace?> look) =>
+            look is { IsCompletedSuccessfully: true, Result: { } space }
+            && space.FreeBytes < times * LeastFree(space.SizeBytes);
+
+        // Both may be one file system, so neither result counts before the other is there.
+        var (isDataLow, isWalLow) = _looks is [{ IsCompleted: true }, { IsCompleted: true }]
+            ? (IsLow(_looks[0]), IsLow(_looks[1]))
+            : (false, false);
+        string? problem =
+            seen.Crashes > MostCrashes ? "its server has crashed three times within a minute"
             : seen.HasLostSettings
                 ? "its configuration has lost pgraft's settings, such as the include of pgraft.conf"
-            : _looks.Any(l => l is { IsCompletedSuccessfully: true, Result: { } space }
-                && space.FreeBytes < times * LeastFree(space.SizeBytes))
-            ? "its disk is nearly full"
+            : isDataLow && !isWalLow ? MemberReport.DiskIsFull
             : null;
+        return seen with { Problem = problem, IsWalDiskLow = isWalLow };
     }
 
     private static long LeastFree(long sizeBytes) =>

@@ -415,6 +415,6 @@ internal static class MetricList
         DatabasePrimary, DatabaseRole, DatabaseEpoch, DatabaseTimeline, DatabaseLag, DatabaseSync,
         DatabaseState, DatabaseMaintenance, DatabasePause, DatabaseZone, DatabaseSurvives,
         DatabaseSurvivesZone, .. OfBackups, JobStalled, JobFailed, JobSucceeded,
-        Managed, Collections, GcPause, Threads, Resident, Cpu,
+        .. ArchiveMetrics.All, Managed, Collections, GcPause, Threads, Resident, Cpu,
     ];
 }

@@ -173,6 +173,7 @@ internal sealed class MetricsPage(NodeReport report, DiskSpaceReader disk)
         WriteDatabaseStatus(writer, database);
         WriteBackups(writer, database);
         WriteJobs(writer, database.Jobs);
+        ArchiveMetrics.Write(writer, database.Server);
         if (database.Role != ServerRole.Standby)
         {
             return;

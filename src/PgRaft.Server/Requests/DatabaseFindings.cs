@@ -35,7 +35,10 @@ internal static class DatabaseFindings
         database.Status is { TakesWrites: false } status
             ? new(
                 "database", DatabaseStatus.NameOf(status.State), "critical", status.Reason,
-                "pgraft.cluster shows what each server does.")
+                status.Code == ReasonCodes.ArchiveFull
+                    ? "Repair the archive, or enlarge the disk. To accept a gap in the archive "
+                        + "instead, set \"pgraft.archive_overflow\" to \"gap\"."
+                    : "pgraft.cluster shows what each server does.")
             : null;
 
     private static Finding? Lost(DatabaseView database) =>

@@ -245,6 +245,7 @@ internal sealed class AdoptedMember(Journal journal, SetupOptions options, Outpu
     private static string? WhyUnhealthy(Session session) => session.ReadDatabase() switch
     {
         { State: "healthy" or "maintenance" } => null,
+        { ReasonCode: ReasonCodes.ArchiveFailing } => null,
         { State: "degraded" } when session.ReadMembers().Where(m => m.Note is not null)
             .Select(m => m.NoteCode).Distinct().ToArray() is [NoteCodes.Shortcoming] => null,
         var database => database.Reason,

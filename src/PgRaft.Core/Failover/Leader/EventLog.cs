@@ -190,7 +190,8 @@ internal readonly record struct EventLog(
 
     // When the history is full, events about protection are dropped first if they fill more than a
     // third. Otherwise standbys that come and go would push the failovers out.
-    private FailoverState Add(FailoverState state, EventKind kind, string cause, LeaderOrder order)
+    internal FailoverState Add(
+        FailoverState state, EventKind kind, string cause, LeaderOrder order, ulong lsn = 0)
     {
         List<FailoverEvent> events = [.. state.Events];
         events.Add(new FailoverEvent
@@ -199,6 +200,7 @@ internal readonly record struct EventLog(
             AtMs = UnixMs,
             Kind = kind,
             Epoch = state.Epoch,
+            FromLsn = lsn,
             Cause = Cut(cause),
             OrderedBy = Cut(order.OrderedBy ?? ""),
         });

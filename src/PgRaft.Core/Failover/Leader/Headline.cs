@@ -12,6 +12,14 @@ internal static class Headline
             return stopped;
         }
 
+        if (leader.Reports[state.Primary]?.Report.Archive is { IsPaused: true } full)
+        {
+            return DatabaseStatus.Of(
+                DatabaseState.CommitsWait, ReasonCodes.ArchiveFull,
+                $"node {state.Primary} has paused writes, because WAL that is not archived has "
+                    + $"nearly filled its disk: {full.Cause()}");
+        }
+
         var survives = SurvivalCheck.Of(state, seen);
         var troubles = TroublesOf(leader, state, seen, survives).ToList();
         if (seen.IsPaused)
@@ -19,12 +27,31 @@ internal static class Headline
             troubles.Insert(0, new(ReasonCodes.Maintenance, EventLog.MaintenanceOf(state)));
         }
 
+        // A gap is told, but degrades nothing: only the backups can show whether it still matters.
+        List<string> gaps = [];
+        foreach (int id in seen.Members.Select(m => m.NodeId))
+        {
+            var archive = leader.Reports.Recent(state, id, seen.NowMs)?.Archive ?? default;
+            if (archive.IsFailing)
+            {
+                troubles.Add(new(
+                    ReasonCodes.ArchiveFailing,
+                    $"the WAL of node {id} is not archived: {archive.Cause()}"));
+            }
+
+            if (archive.DroppedUnixMs != 0)
+            {
+                gaps.Add(ArchiveState.GapOf(id));
+            }
+        }
+
         return new(
             seen.IsPaused ? DatabaseState.Maintenance
                 : troubles is [] ? DatabaseState.Healthy
                 : DatabaseState.Degraded,
             string.Join(
-                "; ", troubles.Select(t => t.Text).Prepend($"node {state.Primary} takes writes")),
+                "; ",
+                [$"node {state.Primary} takes writes", .. troubles.Select(t => t.Text), .. gaps]),
             survives)
         {
             Code = troubles is [var first, ..] ? first.Code : ReasonCodes.Healthy,

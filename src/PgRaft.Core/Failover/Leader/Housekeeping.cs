@@ -37,7 +37,8 @@ internal static class Housekeeping
                 ? state with { Zones = zones }
             : state.Replicas.Count > 0 && state.Replicas.Any(cluster.Members.Contains)
                 ? state with { Replicas = [.. state.Replicas.Except(cluster.Members)] }
-            : LostCommits.Recorded(state, reports);
+            : LostCommits.Recorded(state, reports)
+                ?? ArchiveState.Recorded(state, reports, cluster.UnixMs);
     }
 
     // A member that is down keeps its zone.

@@ -150,7 +150,9 @@ public static class MemberRows
 
     private static string WhyNoWal(
         MemberReports reports, FailoverState state, DatabaseReport report) =>
-        reports[state.Primary]?.Report.Standbys?.Any(s => s.NodeId == report.NodeId) == true
+        report.Archive.IsPaused
+            ? "it receives no WAL, because WAL that it has not archived has nearly filled its disk"
+        : reports[state.Primary]?.Report.Standbys?.Any(s => s.NodeId == report.NodeId) == true
             ? "it is connected to the primary and confirms no WAL: the network, its disk, its WAL "
                 + "receiver or the primary's WAL sender hangs"
             : "it receives no WAL from the primary; "

@@ -139,6 +139,11 @@ internal sealed class Joining(Roles roles, Draining draining)
         return move with { WantsToRejoin = true };
     }
 
+    // A rewind fetches the primary's WAL since the fork, and about as much new data.
+    private static bool LacksRoom(in Turn turn) => turn.Server.Archive.IsPiledUp
+        && Math.Max(0, (long)(turn.Answer.PrimaryEndLsn - turn.Server.EndLsn))
+            >= turn.Server.RewindRoomBytes / 3;
+
     private static Move Busy(MemberOrder? order, string? reason = null) =>
         new(MemberPhase.Joining, order, reason, IsBusy: true);
 
@@ -233,8 +238,10 @@ internal sealed class Joining(Roles roles, Draining draining)
         }
 
         // Commits must not wait for an archive. The files are kept aside, and archived later.
-        if (server.Unarchived > 0 && turn.NowMs - _unarchived.SinceMs < ArchiverLimitMs
-            && turn.Answer.Status?.State != DatabaseState.CommitsWait)
+        if (server.Unarchived > 0
+            && (turn.NowMs - _unarchived.SinceMs < ArchiverLimitMs || LacksRoom(turn))
+            && turn.Answer.Status is not
+            { State: DatabaseState.CommitsWait, Code: not ReasonCodes.ArchiveFull })
         {
             return new Move(MemberPhase.Joining)
             {

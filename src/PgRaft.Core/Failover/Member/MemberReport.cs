@@ -5,6 +5,9 @@ namespace PgRaft.Core.Failover;
 /// <summary>Describes a member's server.</summary>
 public static class MemberReport
 {
+    /// <summary>The problem of a server that has hardly any room.</summary>
+    public const string DiskIsFull = "its disk is nearly full";
+
     private const string Hangs = "its postmaster hangs, so it takes no connections";
 
     // A postmaster counts as hanging after this time; a busy disk holds it up for less. A primary
@@ -68,6 +71,7 @@ public static class MemberReport
             Logins = server.Logins,
             Lacks = server.Lacks,
             Slots = server.Slots,
+            Archive = server.Archive,
 
             // Restored settings may name the primary of an epoch that the member has left. The
             // inverted token keeps that primary from admitting the server.
@@ -80,6 +84,14 @@ public static class MemberReport
     /// <summary>All that a witness has to say.</summary>
     public static DatabaseReport OfWitness(int nodeId, FailoverState? state, string? zone) =>
         new() { NodeId = nodeId, Revision = state?.Revision ?? 0, Zone = zone, IsWitness = true };
+
+    // A leader of release 1.3, whose status has no code, knows nothing of archives. It shows what a
+    // member waits for.
+    internal static string? ArchiveNoteFor(DatabaseAnswer answer, ArchiveState archive) =>
+        answer.Status is { Code: null } && archive.IsFailing
+            ? $"{(archive.IsPaused ? "its writes are paused, because " : "")}its WAL is not "
+                + $"archived: {archive.Cause()}"
+            : null;
 
     // Gives each timeline of the server its origin from the member's record. A timeline that the
     // record lacks gets an origin that matches no other.

@@ -46,6 +46,7 @@ public sealed class MemberState
     private readonly Roles _roles = new();
     private readonly Draining _draining = new();
     private readonly Fitness _fitness = new();
+    private readonly WalDisk _walDisk = new();
     private readonly ReplayPace _pace = new();
     private readonly RecordChanges _changes;
     private readonly VacancySteps _vacancy;
@@ -347,7 +348,9 @@ public sealed class MemberState
             ReplacedBy = NewerGeneration.KnownTo(input, Answer),
             Unfit = _fitness.Judge(server, _roles.Last, nowMs) ?? plain.Unfit,
             IsSlow = _pace.IsSlow(server, nowMs),
-            Waiting = nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null,
+            Problem = plain.Problem ?? _walDisk.Judge(server, nowMs),
+            Waiting = (nowMs - _reasonSinceMs > TellAfterMs ? _move.Reason : null)
+                ?? MemberReport.ArchiveNoteFor(Answer, server.Archive),
             FeederId = _standby.Feeding?.FeederId ?? 0,
             GetsWal = _move.Phase == MemberPhase.Following
                 && _standby.Feeding?.GetsWal(server, nowMs) == true,

@@ -140,6 +140,12 @@ public sealed record ServerState
     /// <summary>WAL files that wait for its archiver.</summary>
     public int Unarchived { get; init; }
 
+    /// <summary>How its archiver keeps up.</summary>
+    public ArchiveState Archive { get; init; }
+
+    /// <summary>The room beside WAL that has piled up; 0 = a rewind would lose that WAL.</summary>
+    public long RewindRoomBytes { get; init; }
+
     /// <summary>The last reload had no effect, because a configuration file has an error.</summary>
     public bool HasSettingsError { get; init; }
 
@@ -188,6 +194,9 @@ public sealed record ServerState
 
     /// <summary>Why it would be a bad primary, for people; null = it would not.</summary>
     public string? Problem { get; init; }
+
+    /// <summary>The file system of pg_wal is nearly full.</summary>
+    public bool IsWalDiskLow { get; init; }
 
     /// <summary>The URL at which its member answers as Patroni does; null = there is none that
     /// other hosts reach.</summary>

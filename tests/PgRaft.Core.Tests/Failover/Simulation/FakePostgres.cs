@@ -65,6 +65,10 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
 
     public int Unarchived { get; set; }
 
+    public ArchiveState Archiver { get; set; }
+
+    public bool IsWalDiskLow { get; set; }
+
     public ulong OldestLsn { get; set; }
 
     public long? StalledSinceMs { get; set; }
@@ -299,6 +303,8 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
         IsRecovered = IsRecovered,
         IsDelayed = IsDelayed,
         Unarchived = Unarchived,
+        Archive = Archiver,
+        IsWalDiskLow = IsWalDiskLow,
         Problem = Problem,
     };
 
