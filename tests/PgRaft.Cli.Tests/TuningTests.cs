@@ -52,6 +52,18 @@ public sealed class TuningTests
         Assert.Equal("ERROR: [039]: refused 403", log.Error);
     }
 
+    [Fact]
+    public void Messages_in_front_of_an_answer_are_no_part_of_it()
+    {
+        var log = new ToolLog(progress: null);
+
+        Assert.Equal("[]", log.TakeLeading("P00   WARN: invalid option\n            'a'\n[]"));
+        Assert.Equal("", log.TakeLeading("P00  ERROR: [032]: no number"));
+
+        Assert.Equal(["invalid option 'a'"], log.Warnings);
+        Assert.Equal("ERROR: [032]: no number", log.Error);
+    }
+
     [Theory]
     [InlineData(0, 60, "0 %")]
     [InlineData(0.29, 1, "29 %")]

@@ -158,6 +158,7 @@ internal sealed record PgBackRest(string Program, string Directory)
                     .Where(name => name.StartsWith("PGBACKREST_", StringComparison.Ordinal)),
                 .. Login,
             ]);
+        string answer = log.TakeLeading(result.Output);
         log.Warnings.ForEach(warning => Warn?.Invoke(warning));
 
         // pgBackRest only warns of a misspelt option. That counts as a failure here, because the
@@ -167,7 +168,7 @@ internal sealed record PgBackRest(string Program, string Directory)
             : result.Status == 0 ? null
             : log.Error ?? $"it has ended with status {result.Status}";
         return problem is null
-            ? result.Output
+            ? answer
             : throw new CommandException(ExitCode.Failed, $"pgBackRest has failed: {problem}");
     }
 

@@ -29,7 +29,7 @@ internal sealed partial class ToolLog(Action<double>? progress)
         }
         else if (_level is "ERROR" or "ASSERT" || Error is not null)
         {
-            Error = $"{Error} {line.Trim()}".Trim();
+            Error = $"{Error} {line[start.Groups[1].Index..].Trim()}".Trim();
         }
         else if (start.Success)
         {
@@ -41,6 +41,20 @@ internal sealed partial class ToolLog(Action<double>? progress)
         }
 
         return true;
+    }
+
+    /// <summary>Newer releases report on their configuration before they heed its log levels, on
+    /// standard output. Returns the output without those messages.</summary>
+    public string TakeLeading(string output)
+    {
+        for (bool isFirst = true; Start().IsMatch(output) || (!isFirst && output is [' ', ..]);)
+        {
+            string[] parts = output.Split('\n', 2);
+            Take(parts[0]);
+            (output, isFirst) = (parts is [_, var rest] ? rest : "", false);
+        }
+
+        return output;
     }
 
     [GeneratedRegex("^(?:P[0-9]+ +)?(ASSERT|ERROR|WARN|INFO|DETAIL): ")]
