@@ -124,8 +124,10 @@ internal sealed class BackupRun(LocalServer server)
         foreach (int repo in plan.Repos.Where(repo => HasRecorded(plan, repo, local)))
         {
             var tool = plan.Configure(server, local) with { Repo = repo };
-            RequireOwnHistory(Catalog.Read(tool), TimelineOf(local));
-            tool.Run("expire");
+            if (OtherWriters.AdmitBackup(tool, server, local, ReadOwn(tool, local), plan.KeepDays))
+            {
+                tool.Run("expire");
+            }
 
             // A later time is that after a gap in the archive, which is still there.
             var first = ReadOwn(tool, local).Usable.First().Ended.AddSeconds(1);
@@ -186,6 +188,11 @@ internal sealed class BackupRun(LocalServer server)
         }
     }
 
+    // pgBackRest builds on the newest backup, of whichever history that is.
+    private static bool NeedsFull(Catalog own) =>
+        !own.Usable.Any(b => b.Kind == "full" && DateTimeOffset.UtcNow - b.Ended < LongestChain)
+        || !own.IsUsable(own.Backups[^1]);
+
     private static string Column(int repo, string name) => repo == 1 ? name : $"second_{name}";
 
     private static DateTimeOffset? TimeOf(Session local, int repo, string column) =>
@@ -193,10 +200,13 @@ internal sealed class BackupRun(LocalServer server)
             ? DateTimeOffset.Parse($"{time}", CultureInfo.InvariantCulture)
             : null;
 
-    private static uint TimelineOf(Session local) =>
-        Wal.TimelineOf((string)local.Value("pg_walfile_name(pg_current_wal_lsn())")!)!.Value;
-
-    private static Catalog ReadOwn(PgBackRest tool, Session local) => Catalog.Read(tool);
+    // The repository may also have the histories of other generations.
+    private Catalog ReadOwn(PgBackRest tool, Session local)
+    {
+        uint timeline =
+            Wal.TimelineOf((string)local.Value("pg_walfile_name(pg_current_wal_lsn())")!)!.Value;
+        return Catalog.Read(tool).Along(timeline, Wal.ReadHistory(server.Data, timeline));
+    }
 
     private int[] Choose(Func<BackupPlan, int, Session, bool> isWanted)
     {
@@ -211,11 +221,26 @@ internal sealed class BackupRun(LocalServer server)
         RevokeLeftovers(local);
         var last = TimeOf(local, repo, "last_backup_at");
         DateTimeOffset?[] times =
-        [
-            last is null ? null : plan.Schedule?.After(last.Value), last,
-            TimeOf(local, 1, PlanStore.NotBefore), TimeOf(local, repo, "failed_at"),
-        ];
-        return local.IsTrue(Due, [.. times.Select(time => time is null ? null : $"{time:O}")]);
+            [last, TimeOf(local, 1, PlanStore.NotBefore), TimeOf(local, repo, "failed_at")];
+        bool IsDueAt(DateTimeOffset? next) =>
+            local.IsTrue(Due, [.. times.Prepend(next).Select(t => t is null ? null : $"{t:O}")]);
+
+        return IsDueAt(last is null ? null : plan.Schedule?.After(last.Value))
+            || (last is not null && IsDueAt(last)
+                && LacksTablespace(plan.Configure(server, local) with { Repo = repo }));
+    }
+
+    private bool LacksTablespace(PgBackRest tool)
+    {
+        try
+        {
+            return NewTablespaces.Exist(server, tool);
+        }
+        catch (CommandException)
+        {
+            // A repository that cannot be read must not keep the other from its backup.
+            return false;
+        }
     }
 
     // A backup that was killed leaves its grants, and so does the restore of a backup.
@@ -268,18 +293,19 @@ internal sealed class BackupRun(LocalServer server)
             var plan = BackupPlan.Require(server, local);
             var tool = plan.Configure(server, local) with { Repo = repo };
             var origin = Origin.Ask(local);
-            var before = Catalog.Read(tool);
-            uint timeline = TimelineOf(local);
-            RequireOwnHistory(before, timeline);
-            ArchiveHistory(before, timeline, tool);
+            var before = ReadOwn(tool, local);
+            bool mayExpire = OtherWriters.AdmitBackup(tool, server, local, before, plan.KeepDays);
+            ArchiveHistory(before, tool);
             files.Write(local);
             AllowBackup(local, true);
             local.Dispose();
-            isFull = isFull || !before.Usable.Any(
-                b => b.Kind == "full" && DateTimeOffset.UtcNow - b.Ended < LongestChain);
-
-            tool.Run(["backup", $"--type={(isFull ? "full" : "incr")}", .. origin.Arguments]);
-            var catalog = Catalog.Read(tool);
+            string[] arguments =
+            [
+                "backup", $"--type={(isFull || NeedsFull(before) ? "full" : "incr")}",
+                .. origin.Arguments, .. mayExpire ? [] : (string[])["--no-expire-auto"],
+            ];
+            tool.Run(arguments);
+            var catalog = Catalog.Read(tool).Along(before.Timeline, before.History);
             Record(
                 repo, ("last_backup_at", PlanStore.Now), ("failed_at", null), ("failure", null),
                 ("restorable_from", $"{catalog.Usable.First().Ended.AddSeconds(1):O}"));
@@ -303,26 +329,11 @@ internal sealed class BackupRun(LocalServer server)
         }
     }
 
-    // A restore follows the highest timeline. If that is another generation's, this backup could
-    // not be restored, and its retention would remove that generation's backups.
-    private static void RequireOwnHistory(Catalog catalog, uint? own)
-    {
-        if (catalog.Timeline > own)
-        {
-            throw new CommandException(
-                ExitCode.Refused,
-                $"the repository continues on timeline {catalog.Timeline}, and this primary is on "
-                    + $"{own}, so its latest commits cannot be restored",
-                "The cluster was probably restored or recovered elsewhere. See \"Two clusters "
-                    + "share a repository\" in restore.md.");
-        }
-    }
-
     // PostgreSQL archives a timeline's history file only when that timeline begins. A repository
     // that was set up later lacks it, and a restore cannot follow the timeline without it.
-    private void ArchiveHistory(Catalog catalog, uint? own, PgBackRest tool)
+    private void ArchiveHistory(Catalog catalog, PgBackRest tool)
     {
-        string file = $"{server.Data}/{Wal.Directory}/{own:X8}.history";
+        string file = $"{server.Data}/{Wal.Directory}/{catalog.Timeline:X8}.history";
         bool HasHistory() =>
             tool.Ask("repo-ls", catalog.Archive).AsObject().ContainsKey(Path.GetFileName(file));
 

@@ -149,6 +149,11 @@ internal sealed class BackupSetup(LocalServer server, Output output)
             using var view = new RepositoryView(
                 plan.With(place), server, local, output.IsRehearsal ? "preview" : "view");
             bool isKnown = before?.Places.Any(place.IsAt) == true;
+            if (!isKnown && !view.IsNew)
+            {
+                OtherWriters.RequireFree(view.Tool, local);
+            }
+
             trials.AddRange(NeedsTrial(place, plan, working) ? [(place, view.IsNew)] : []);
             if (view.DescribeLoss() is { } loss && (!isKnown || change.KeepDays is not null))
             {

@@ -74,7 +74,7 @@ internal sealed partial record RepositoryPlace(string Name, string Options)
 
     /// <summary>Returns an option's value by its name without "repo1-".</summary>
     public string? Find(string name) => Options.Split('\n').Select(line => line.Split('=', 2))
-        .FirstOrDefault(parts => parts[0] == $"repo1-{name}")?[1];
+        .FirstOrDefault(parts => parts[0] == $"repo1-{name}" || parts[0] == $"repo-{name}")?[1];
 
     /// <summary>Whether both are one repository, perhaps with different keys. Two providers may
     /// have buckets of one name.</summary>
