@@ -78,11 +78,18 @@ internal sealed class BackupRun(LocalServer server)
         }
 
         output.Step("Backup", "of the primary; clients are not held up");
-        var backup = JsonNode.Parse(OnPrimary(cluster, Task, isFull ? Full : "", Make))!;
+        var backup = JsonNode.Parse(Order(cluster, isFull ? Full : "", output))!;
         output.Result(
             backup,
             $"Backup {backup["label"]} is complete, at {TextTable.Time(backup["ended_at"])}.");
         return ExitCode.Done;
+    }
+
+    /// <summary>Has the primary do <see cref="Task"/>, and shows its progress.</summary>
+    public string Order(ClusterAccess cluster, string request, Output output)
+    {
+        using var progress = RunningBackup.Show(cluster, output);
+        return OnPrimary(cluster, Task, request, Make);
     }
 
     /// <summary>The work of <see cref="Task"/>. Returns the newest backup as JSON.</summary>
@@ -304,7 +311,7 @@ internal sealed class BackupRun(LocalServer server)
                 "backup", $"--type={(isFull || NeedsFull(before) ? "full" : "incr")}",
                 .. origin.Arguments, .. mayExpire ? [] : (string[])["--no-expire-auto"],
             ];
-            tool.Run(arguments);
+            new RunningBackup(server).Run(tool, arguments);
             var catalog = Catalog.Read(tool).Along(before.Timeline, before.History);
             Record(
                 repo, ("last_backup_at", PlanStore.Now), ("failed_at", null), ("failure", null),

@@ -318,8 +318,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
             }
         }
 
-        BackupRun.OnPrimary(
-            _cluster, BackupRun.Task, BackupRun.UnlessAny, new BackupRun(server).Make);
+        new BackupRun(server).Order(_cluster, BackupRun.UnlessAny, output);
     }
 
     private void SetCloneCommand(PgBackRest tool)
