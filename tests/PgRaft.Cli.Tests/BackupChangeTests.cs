@@ -14,6 +14,15 @@ public sealed class BackupChangeTests : BackupTest
     {
         var (sites, _) = await StartAsync(2, "archive_mode = on\n");
         var (first, second) = (sites[0], sites[1]);
+        foreach (var (line, status, text) in ((string, int, string)[])
+            [("[global:archive-push]\nresume=n", 2, "'resume'"), ("a=1\nb=2", 1, "'b'")])
+        {
+            File.WriteAllText($"{first.Root}/options", line);
+            await first.ExpectAsync(
+                status, text,
+                [.. Setup, "--repo", Repo, "--repo-options", $"{first.Root}/options"]);
+        }
+
         await first.ExpectAsync(
             0, $"{Repo}, for 186 days, not encrypted",
             [

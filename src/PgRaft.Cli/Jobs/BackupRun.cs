@@ -81,7 +81,8 @@ internal sealed class BackupRun(LocalServer server)
         var backup = JsonNode.Parse(Order(cluster, isFull ? Full : "", output))!;
         output.Result(
             backup,
-            $"Backup {backup["label"]} is complete, at {TextTable.Time(backup["ended_at"])}.");
+            $"Backup {backup["label"]} is complete, at {TextTable.Time(backup["ended_at"])}."
+                + BackupReport.RemarksOn(backup, cluster));
         return ExitCode.Done;
     }
 
@@ -131,7 +132,7 @@ internal sealed class BackupRun(LocalServer server)
         foreach (int repo in plan.Repos.Where(repo => HasRecorded(plan, repo, local)))
         {
             var tool = plan.Configure(server, local) with { Repo = repo };
-            if (OtherWriters.AdmitBackup(tool, server, local, ReadOwn(tool, local), plan.KeepDays))
+            if (Admit(plan, tool, local, ReadOwn(tool, local)))
             {
                 tool.Run("expire");
             }
@@ -222,7 +223,8 @@ internal sealed class BackupRun(LocalServer server)
         return [.. plan.Repos.Where(repo => isWanted(plan, repo, local))];
     }
 
-    // A host that does not know the schedule's time zone keeps to its longest pause.
+    // A host that does not know the schedule's time zone keeps to its longest pause. A gap stops
+    // asking for a backup once the first repository has one, so the second repeats what has failed.
     private bool IsDue(BackupPlan plan, int repo, Session local)
     {
         RevokeLeftovers(local);
@@ -233,6 +235,8 @@ internal sealed class BackupRun(LocalServer server)
             local.IsTrue(Due, [.. times.Prepend(next).Select(t => t is null ? null : $"{t:O}")]);
 
         return IsDueAt(last is null ? null : plan.Schedule?.After(last.Value))
+            || RepositoryCheck.WantsBackup(local)
+            || (repo == 2 && times[^1] is { } failed && IsDueAt(failed))
             || (last is not null && IsDueAt(last)
                 && LacksTablespace(plan.Configure(server, local) with { Repo = repo }));
     }
@@ -299,9 +303,10 @@ internal sealed class BackupRun(LocalServer server)
         {
             var plan = BackupPlan.Require(server, local);
             var tool = plan.Configure(server, local) with { Repo = repo };
+            List<string> warnings = [];
             var origin = Origin.Ask(local);
             var before = ReadOwn(tool, local);
-            bool mayExpire = OtherWriters.AdmitBackup(tool, server, local, before, plan.KeepDays);
+            bool mayExpire = Admit(plan, tool, local, before);
             ArchiveHistory(before, tool);
             files.Write(local);
             AllowBackup(local, true);
@@ -311,11 +316,8 @@ internal sealed class BackupRun(LocalServer server)
                 "backup", $"--type={(isFull || NeedsFull(before) ? "full" : "incr")}",
                 .. origin.Arguments, .. mayExpire ? [] : (string[])["--no-expire-auto"],
             ];
-            new RunningBackup(server).Run(tool, arguments);
-            var catalog = Catalog.Read(tool).Along(before.Timeline, before.History);
-            Record(
-                repo, ("last_backup_at", PlanStore.Now), ("failed_at", null), ("failure", null),
-                ("restorable_from", $"{catalog.Usable.First().Ended.AddSeconds(1):O}"));
+            new RunningBackup(server).Run(tool with { Warn = warnings.Add }, arguments);
+            RecordSuccess(tool, warnings);
         }
         catch (CommandException e)
             when (password is not null && password != Files.Read(server.PasswordFile))
@@ -334,6 +336,40 @@ internal sealed class BackupRun(LocalServer server)
             local.Dispose();
             Files.Delete(files.Directory);
         }
+    }
+
+    // Refuses while a rival writes, and returns whether the retention may be applied. Rivals are
+    // looked for in the first repository. While that is down, the last finding counts for the
+    // second, in which nothing is deleted.
+    private bool Admit(BackupPlan plan, PgBackRest tool, Session local, Catalog own)
+    {
+        bool hadRival = PlanStore.Of(local).ReadShown()?[OtherWriters.Result] is not null;
+        try
+        {
+            return OtherWriters.AdmitBackup(tool, server, local, own, plan.KeepDays);
+        }
+        catch (CommandException e) when (tool.Repo == 2 && e.Code == ExitCode.Failed && !hadRival)
+        {
+            return false;
+        }
+    }
+
+    private void RecordSuccess(PgBackRest tool, List<string> warnings)
+    {
+        if (tool.Repo == 1)
+        {
+            new RepositoryCheck(server).RecordBackup(warnings);
+        }
+        else
+        {
+            // The job that looks for gaps keeps the start of the restorable time up to date.
+            using var local = OpenOwn();
+            var from = TimeOf(local, tool.Repo, "restorable_from")
+                ?? ReadOwn(tool, local).Usable.Last().Ended.AddSeconds(1);
+            Record(tool.Repo, ("last_backup_at", PlanStore.Now), ("restorable_from", $"{from:O}"));
+        }
+
+        Record(tool.Repo, ("failed_at", null), ("failure", null));
     }
 
     // PostgreSQL archives a timeline's history file only when that timeline begins. A repository
