@@ -26,7 +26,7 @@ internal sealed partial class Verbs
                     "setup", "Archive WAL on all servers, and make backups on a schedule.",
                     [
                         Repo, RepoOptions, Every, Schedule, ScheduleZone, Keep, VerifyEvery,
-                        SecondRepo, SecondRepoOptions, UseTuning, Yes, CheckOnly,
+                        SecondRepo, SecondRepoOptions, UseTuning, ArchiveOverflow, Yes, CheckOnly,
                     ],
                     SetUpBackups,
                     "backup setup --repo /mnt/backups/shop",
@@ -98,8 +98,16 @@ internal sealed partial class Verbs
             given.GetValue(ScheduleZone), given.GetValue(SecondRepo),
             given.GetValue(SecondRepoOptions), given.GetValue(UseTuning));
         var change = new PlanChange(wish, output);
+        string? overflow = given.GetValue(ArchiveOverflow)?.Trim().ToLowerInvariant();
+        if (overflow is not (null or "pause" or "gap"))
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"--archive-overflow cannot be \"{overflow}\"",
+                "Give pause or gap.");
+        }
+
         return As(OperationTable.BackupSetup, given, server =>
-            new BackupSetup(server, output).Run(change, given.GetValue(Yes)));
+            new BackupSetup(server, output, overflow).Run(change, given.GetValue(Yes)));
     }
 
     private ExitCode EndBackups(ParseResult given) => As(

@@ -32,6 +32,9 @@ internal static class BackupOptions
     public static readonly Option<string> UseTuning = Text(
         "--tuning", "on|off", "Archive and back up in parallel. Default: on for a new set-up.");
 
+    public static readonly Option<string> ArchiveOverflow = Text(
+        "--archive-overflow", "pause|gap", "What happens when unarchived WAL nearly fills a disk.");
+
     public static readonly Option<string> Keep = Text(
         "--keep", "TIME", "How far back one can restore, such as 8w or 6months. Default: 14d.");
 

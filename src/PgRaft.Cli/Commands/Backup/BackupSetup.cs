@@ -4,6 +4,7 @@
 // archive_command that fails fills the disk. Each step looks at what is there, so the command can
 // be run again, also to change the plan.
 // Threading: one thread, on any member's host. Failure: CommandException.
+using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;
@@ -12,11 +13,15 @@ using PgRaft.Cli.Steps;
 
 namespace PgRaft.Cli.Commands;
 
-internal sealed class BackupSetup(LocalServer server, Output output)
+/// <param name="server">This host's member.</param>
+/// <param name="output">Receives the steps and the result.</param>
+/// <param name="overflow">The new value of pgraft.archive_overflow, or null.</param>
+internal sealed class BackupSetup(LocalServer server, Output output, string? overflow = null)
 {
     /// <summary>The task's request is the sealed plan.</summary>
     public const string StoreTask = "store-plan";
 
+    private const string Overflow = "pgraft.archive_overflow";
     private const string Push = " archive-push %p";
     private const string Then = " && eval ";
 
@@ -38,6 +43,11 @@ internal sealed class BackupSetup(LocalServer server, Output output)
 
     public ExitCode Run(PlanChange change, bool isConfirmed)
     {
+        if (overflow is not null && change.IsEmpty)
+        {
+            return ChooseOverflow();
+        }
+
         var (plan, before, trials, deletes, primaryId) = Prepare(change, isConfirmed);
         var tool = PgBackRest.Of(server, plan.Program);
         var trial = new PlanTrial(server, output);
@@ -106,7 +116,7 @@ internal sealed class BackupSetup(LocalServer server, Output output)
 
     private static bool IsArchiving(Session local) => Setting(local, "archive_mode") != "off";
 
-    private static void RequireFit(Session local)
+    private void RequireFit(Session local)
     {
         (string Problem, string Hint)? obstacle =
             !BackupPlan.CanExist(local)
@@ -118,6 +128,8 @@ internal sealed class BackupSetup(LocalServer server, Output output)
             : Setting(local, "archive_library") != ""
                 ? ("PostgreSQL cannot use an archive_library and a command together",
                     "Keep your own backups, or archive by a command.")
+            : overflow is not null && Setting(local, Overflow) == ""
+                ? ("--archive-overflow needs the library of release 1.4", "Finish the upgrade.")
             : null;
         if (obstacle is var (problem, hint))
         {
@@ -131,6 +143,26 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         before is null || plan == before || !before.Places.Contains(place)
         || (plan.Program, plan.IsTuned) != (before.Program, before.IsTuned)
         || (plan.Schedule is { } schedule && schedule.Zone != before.Schedule?.Zone);
+
+    private static string OutageOf(string choice) => "if unarchived WAL fills a disk, "
+        + (choice == "gap"
+            ? "it is dropped and the backups get a gap"
+            : "writes pause; see --archive-overflow");
+
+    // This needs no repository, because the choice is most pressing while that is down.
+    private ExitCode ChooseOverflow()
+    {
+        using var primary = _cluster.OpenPrimary();
+        using var local = OpenMember(_cluster, primary);
+        RequireFit(local);
+        BackupPlan.Require(server, local);
+        output.Proceed();
+        new Config(_cluster, output.WithoutResults()).Change([(Overflow, overflow)]);
+        string choice = Setting(primary, Overflow);
+        output.Result(
+            new JsonObject { ["archive_overflow"] = choice }, $"From now on, {OutageOf(choice)}.");
+        return ExitCode.Done;
+    }
 
     // Only reads, and ends with the question.
     private Prepared Prepare(PlanChange change, bool isConfirmed)
@@ -263,7 +295,12 @@ internal sealed class BackupSetup(LocalServer server, Output output)
         changes.AddRange(
             rest is "" ? [("restore_command", $"{tool.CommandOfServers} archive-get %f %p")] : []);
         output.Step("Archive", rest is "" ? "WAL goes there" : "WAL goes there, and to your own");
+        changes.AddRange(overflow is null ? [] : [(Overflow, overflow)]);
         new Config(_cluster, output.WithoutResults()).Change([.. changes]);
+        if (Setting(primary, Overflow) is [_, ..] choice)
+        {
+            output.Step("Outage", OutageOf(choice));
+        }
     }
 
     private void Restart(string primaryId)
