@@ -68,6 +68,10 @@ internal sealed record Recovery(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ulong? LastRecord { get; init; }
 
+    /// <summary>Where the archive had a gap when a recovery to its end was planned.</summary>
+    [JsonIgnore]
+    public ulong? MissingAt { get; init; }
+
     /// <summary>Whether the recovery has ended too early. PostgreSQL does not tell: a missing file
     /// ends a recovery just as the end of the archive does.</summary>
     public bool HasGap(ulong endLsn, ulong segmentBytes) =>

@@ -96,6 +96,36 @@ public sealed class HistoryChoiceTests
     }
 
     [Fact]
+    public void A_rival_wins_neither_without_a_commit_nor_where_only_it_has_data()
+    {
+        _archive.Commit(_first);
+        var rival = _archive.Promote(_first, "1-b");
+        _archive.Commit(_first);
+        _archive.Beat(_first);
+        Assert.Contains("2 clusters", Assert.Throws<CommandException>(() => Choose(null)).Message);
+
+        _archive.Commit(rival);
+        _archive.Beat(_first);
+        var late = _archive.Commit(rival);
+        _archive.Beat(rival);
+        Assert.Contains("2 clusters", Assert.Throws<CommandException>(() => Choose(late)).Message);
+    }
+
+    [Fact]
+    public void The_end_of_a_lost_primary_is_taken_from_its_successor_or_refused()
+    {
+        _archive.Commit(_first);
+        var silent = _archive.Promote(_first);
+        _archive.Load(silent, 32);
+        _archive.Switch(_archive.Promote(silent, "1-b"));
+        Assert.Equal(_first.Commits[0].Lsn, Choose(null, "15-1/2").LastRecord);
+
+        _archive.Stored.Last().Value[^1]++;
+        Assert.Contains(
+            "WAL is missing", Assert.Throws<CommandException>(() => Choose(null, "0-a")).Message);
+    }
+
+    [Fact]
     public void The_generation_before_is_found_after_a_failover_of_the_new_one()
     {
         Assert.Throws<CommandException>(() => Choose(null, Histories.Previous));
@@ -189,6 +219,7 @@ public sealed class HistoryChoiceTests
         [_archive.Read()], new(isJson: true), all => BackupList.JsonOf(all.All[^1].Catalog, all));
 
     private Recovery Choose(DateTimeOffset? time, string? name = null, bool acceptsGap = false) =>
-        new Histories(History.AllOf(_archive.Read()))
-            .Choose(new(time, null, null, acceptsGap) { Generation = name }).Recovery;
+        Histories.Ask(
+            [_archive.Read()], new(isJson: true),
+            all => all.Choose(new(time, null, null, acceptsGap) { Generation = name })).Recovery;
 }

@@ -18,6 +18,7 @@ internal sealed partial class ArchivedWal
 {
     private readonly Func<string, byte[]> _fetch;
     private readonly Dictionary<string, string> _paths = [];
+    private readonly HashSet<string> _damaged = [];
     private readonly Queue<(string Name, byte[] Bytes)> _recent = [];
 
     /// <param name="catalog">The database's catalog.</param>
@@ -30,7 +31,8 @@ internal sealed partial class ArchivedWal
         {
             if (SegmentPath().Match(path) is { Success: true, Groups: var parts })
             {
-                _paths[parts[1].Value] = path;
+                // pgBackRest gives out no segment of which it has two files.
+                _ = _paths.TryAdd(parts[1].Value, path) || _damaged.Add(parts[1].Value);
                 LastSegments.TryAdd(Wal.TimelineOf(parts[1].Value)!.Value, parts[1].Value);
             }
             else if (Wal.TimelineOf(path) is { } timeline && WithHistoryFile.Add(timeline)
@@ -66,34 +68,44 @@ internal sealed partial class ArchivedWal
 
     public ulong SegmentBytes => field == 0 ? field = FindSegmentBytes() : field;
 
-    public static ArchivedWal Read(PgBackRest tool, Catalog catalog, Output output) => new(
-        catalog, tool.Run("repo-ls", catalog.Archive, "--recurse").Split('\n'),
-        path =>
+    public static ArchivedWal Read(PgBackRest tool, Catalog catalog, Output output)
+    {
+        const int MostFailures = 5;
+        int failures = 0;
+        string file = $"{tool.Directory}/fetched.{Environment.ProcessId}";
+        return new(catalog, tool.Run("repo-ls", catalog.Archive, "--recurse").Split('\n'), path =>
         {
-            string file = $"{tool.Directory}/fetched.{Environment.ProcessId}";
             try
             {
                 tool.Get($"{catalog.Archive}/{path}", file);
                 return Files.ReadBytes(file);
             }
-            catch (CommandException e) when (Wal.TimelineOf(path) is null)
+            catch (CommandException e) when (++failures <= MostFailures)
             {
                 // If the repository does not answer this either, the file is not to blame.
                 tool.Run("repo-ls", catalog.Archive);
-                output.Step("Warning", e.Message);
+                output.Step("Warning", $"{Path.GetFileName(path)}: {e.Message}");
                 return [];
+            }
+            catch (CommandException e)
+            {
+                throw e.With(
+                    e.Code,
+                    "Check that TMPDIR has room for a segment of WAL. With --generation, a restore "
+                        + "reads no other generation's segments.");
             }
             finally
             {
                 Files.Delete(file);
             }
         });
+    }
 
     public HeartbeatContent? Read(Heartbeat heartbeat) =>
         HeartbeatContent.Parse(Encoding.Latin1.GetString(_fetch(Path.GetFileName(heartbeat.Path))));
 
     /// <summary>Returns the WAL that a recovery along a timeline finds before a position.</summary>
-    public List<WalRun> RunsAlong(uint timeline, ulong limit)
+    public List<WalRun> RunsAlong(uint timeline, ulong limit, bool withDamaged = false)
     {
         var ends = Timelines[timeline].Append(new(timeline, limit)).DistinctBy(fork => fork.Ended)
             .ToDictionary(fork => $"{fork.Ended:X8}", fork => Math.Min(fork.Lsn, limit));
@@ -102,7 +114,7 @@ internal sealed partial class ArchivedWal
             from name in _paths.Keys
             let end = Wal.EndOfSegment(name, SegmentBytes)!.Value
             let last = Math.Min(end, ends.GetValueOrDefault(name[..8]))
-            where end - SegmentBytes < last
+            where end - SegmentBytes < last && (withDamaged || !_damaged.Contains(name))
             orderby last
             select new WalRun(end - SegmentBytes, last))
         {
@@ -130,7 +142,8 @@ internal sealed partial class ArchivedWal
         // PostgreSQL too takes the file of the newest timeline that has one.
         byte[] SegmentAt(ulong start) => Load(name = Timelines[timeline]
             .Select(fork => fork.Ended).Append(timeline)
-            .Select(each => Wal.SegmentName(each, start, SegmentBytes)).Last(_paths.ContainsKey));
+            .Select(each => Wal.SegmentName(each, start, SegmentBytes))
+            .Last(each => _paths.ContainsKey(each) && !_damaged.Contains(each)));
 
         try
         {
@@ -139,7 +152,7 @@ internal sealed partial class ArchivedWal
         }
         catch (InvalidDataException e)
         {
-            _paths.Remove(name);
+            _damaged.Add(name);
             throw new DamagedWalException($"{name} counts as missing: {e.Message}");
         }
     }

@@ -50,6 +50,11 @@ internal sealed class Histories(History[] all)
         var (history, range) = wish.Time is { } moment
             ? At(named, moment, wish.AcceptsGap)
             : (LatestOf(wish.Generation is null ? Current : named), null);
+        if (wish.Time is not null)
+        {
+            RequireOnly(history, named, wish.Time.Value);
+        }
+
         var catalog = history.Catalog;
         var backup = (range is null ? catalog : history.Within(range.Run))
             .Choose(wish.Label, wish.Time);
@@ -72,6 +77,7 @@ internal sealed class Histories(History[] all)
             Typed = wish.Typed,
             TypedGeneration = wish.Generation,
             Generation = history == all[^1] ? null : history.Name,
+            MissingAt = hasGap && wish is { Time: null, Point: null } ? run.End : null,
             Archive = catalog.Archive,
             HighestTimeline = history.HighestTimeline,
             LastRecord = wish.Time is not null || endsEarly
@@ -90,15 +96,7 @@ internal sealed class Histories(History[] all)
         var fitting = Array.FindAll(ranges, r => r.Range.From <= time && time <= r.Range.Until);
         if (fitting is [.., var newest])
         {
-            // Two branches of one generation are the same until their fork.
-            History[] different =
-            [
-                .. fitting.Select(each => each.History).Where(history => history == newest.History
-                    || !history.IsSameAs(newest.History, time)).Distinct(),
-            ];
-            return different is [_]
-                ? newest
-                : throw Ambiguous($"at {PointInTime.TextOf(time)}", different);
+            return newest;
         }
 
         var before = ranges.Where(r => r.Range.Until < time).OrderBy(r => r.Range.Until).ToArray();
@@ -128,23 +126,26 @@ internal sealed class Histories(History[] all)
                 + SeeList);
     }
 
-    // Another history is a rival if it went on after the highest had begun. That is settled once
-    // one of them makes a backup a day after all others have ended. A shorter time would let a
-    // rehearsal win that still runs when production is lost.
     private static History LatestOf(History[] named)
     {
         var highest = named.LastOrDefault() ?? throw NoBackup();
-        History[] rivals =
-        [
-            .. named[..^1].Where(other => other.Catalog.Archive == highest.Catalog.Archive
-                && other.GoesBeyond(highest) && other.Ended > highest.Began),
-            highest,
-        ];
-        bool HasOutlived(History one, History other) => one == other
-            || one.Catalog.Usable.LastOrDefault(one.HasMade)?.Ended > other.Ended?.AddDays(1);
-
-        return Array.Find(rivals, one => rivals.All(other => HasOutlived(one, other)))
+        History[] rivals = [.. named.Where(highest.IsRivalOf), highest];
+        return Array.Find(rivals, one => rivals.Except([one]).All(one.HasOutlived))
             ?? throw Ambiguous("at the same time", rivals);
+    }
+
+    // A rival counts also where the repository lacks its data, because the user may mean that.
+    private static void RequireOnly(History chosen, History[] named, DateTimeOffset time)
+    {
+        var others = Array.FindAll(named, other => other != chosen
+            && (other.Ranges.Any(range => range.From <= time && time <= range.Until)
+                ? !other.IsSameAs(chosen, time)
+                : other.IsRivalOf(chosen) && other.Began <= time
+                    && !(other.Ended < time && chosen.HasOutlived(other))));
+        if (others is not [])
+        {
+            throw Ambiguous($"around {PointInTime.TextOf(time)}", [.. others, chosen]);
+        }
     }
 
     private static CommandException NoBackup() =>

@@ -24,19 +24,24 @@ internal sealed class History
     {
         (_wal, _timelines) = (wal, timelines);
         _begin = wal.Timelines[timelines[0]].LastOrDefault()?.Lsn ?? 0;
-        (Followed, _runs) = (Last, wal.RunsAlong(Last, ulong.MaxValue));
+        ulong EndAlong(uint timeline, ulong limit) =>
+            wal.RunsAlong(timeline, limit, withDamaged: true).LastOrDefault()?.End ?? 0;
 
         // The last WAL of a lost primary is only in the first segment of a later timeline.
+        (Followed, End) = (Last, EndAlong(Last, ulong.MaxValue));
         foreach (uint later in wal.WithHistoryFile.Order())
         {
             if (ForkTo(later) is { } fork && fork.Lsn > End
-                && wal.RunsAlong(later, fork.Lsn) is [.., var last] runs && last.End > End)
+                && EndAlong(later, fork.Lsn) is var end && end > End)
             {
-                (Followed, _runs) = (later, runs);
+                (Followed, End) = (later, end);
             }
         }
 
-        Catalog = wal.Catalog.Along(Last, wal.Timelines[Last]) with
+        // Without a history file, no recovery gets to a timeline from an earlier one.
+        _runs = wal.RunsAlong(Followed, End);
+        var forks = wal.WithHistoryFile.Contains(Followed) ? wal.Timelines[Last] : [];
+        Catalog = wal.Catalog.Along(Last, forks) with
         {
             LastSegment = wal.Timelines[Last].Select(fork => fork.Ended).Append(Last)
                 .Select(wal.LastSegments.GetValueOrDefault).LastOrDefault(name => name != null),
@@ -71,14 +76,17 @@ internal sealed class History
 
     /// <summary>The time of its first commit in the archive. A restored server aborts transactions
     /// while the old cluster still runs, but commits none.</summary>
-    public DateTimeOffset? Began => _runs.SelectMany(run => Forwards(OwnPartOf(run)))
-        .FirstOrDefault(record => record.IsCommit)?.Time;
+    public DateTimeOffset? Began => field ??=
+        _runs.SelectMany(run => Forwards(OwnPartOf(run))).FirstOrDefault(r => r.IsCommit)?.Time;
 
     /// <summary>The last time of which the archive has its data.</summary>
-    public DateTimeOffset? Ended =>
+    public DateTimeOffset? Ended => field ??=
         Enumerable.Reverse(_runs).Select(EndOf).FirstOrDefault(time => time is not null);
 
-    private ulong End => _runs.LastOrDefault()?.End ?? 0;
+    // A damaged segment counts here, so that it is a gap and not an earlier end.
+    private ulong End { get; }
+
+    private DateTimeOffset DataTime => Ended ?? _runs.Max(LastTimeIn) ?? default;
 
     private HeartbeatContent[] Quiet => field ??=
     [
@@ -120,7 +128,20 @@ internal sealed class History
     /// <summary>Whether this history has WAL that a later one of its database lacks.</summary>
     public bool GoesBeyond(History later) => HasWal && !(End <= ForkTo(later.Last)?.Lsn);
 
-    /// <summary>Whether both have the same data at a time that both can restore.</summary>
+    /// <summary>Whether the one on the lower timeline may have gone on after the other had begun.
+    /// Of a history without a commit, only the time of its data is known.</summary>
+    public bool IsRivalOf(History other) => other._wal == _wal && other != this
+        && (Last < other.Last
+            ? GoesBeyond(other) && Ended > (other.Began ?? other.DataTime)
+            : other.IsRivalOf(this));
+
+    /// <summary>Whether it has made a backup a day after a rival has ended. A shorter time would
+    /// let a rehearsal win that still runs when production is lost.</summary>
+    public bool HasOutlived(History rival) =>
+        Catalog.Usable.LastOrDefault(HasMade)?.Ended > rival.DataTime.AddDays(1);
+
+    /// <summary>Whether both have the same data at a time that both can restore, as two branches of
+    /// one generation have until their fork.</summary>
     public bool IsSameAs(History other, DateTimeOffset time)
     {
         TimedRecord? LastOf(History history) =>
@@ -152,7 +173,7 @@ internal sealed class History
     public TimedRecord? FindLast(WalRun run, DateTimeOffset time)
     {
         TimedRecord? found = null;
-        for (var (low, high) = SegmentsOf(run = OwnPartOf(run)); low < high;)
+        for (var (low, high) = SegmentsOf(run); low < high;)
         {
             ulong middle = low + ((high - low) / 2);
             (ulong next, List<TimedRecord> records) = (middle, []);
@@ -195,17 +216,20 @@ internal sealed class History
         }
     }
 
-    private DateTimeOffset? EndOf(WalRun run)
+    private DateTimeOffset? LastTimeIn(WalRun run)
     {
         DateTimeOffset? last = null;
-        for (var (low, segment) = SegmentsOf(run = OwnPartOf(run)); last is null && segment > low;)
+        for (var (low, segment) = SegmentsOf(run); last is null && segment > low;)
         {
             last = _wal.RecordsOf(Followed, run, --segment).LastOrDefault()?.Time;
         }
 
-        return Quiet.Where(each => each.QuietLsn > run.Start && each.QuietLsn <= run.End)
-            .Select(each => each.QuietAt).Append(last).Max();
+        return last;
     }
+
+    private DateTimeOffset? EndOf(WalRun run) =>
+        Quiet.Where(each => each.QuietLsn > OwnPartOf(run).Start && each.QuietLsn <= run.End)
+            .Select(each => each.QuietAt).Append(LastTimeIn(OwnPartOf(run))).Max();
 
     private RestorableRange[] RangeOf(WalRun run)
     {

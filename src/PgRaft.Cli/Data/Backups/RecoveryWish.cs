@@ -2,6 +2,7 @@
 // Threading: immutable. Failure: CommandException.
 using System.CommandLine;
 using System.Globalization;
+using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 
 namespace PgRaft.Cli.Data;
@@ -77,7 +78,7 @@ internal sealed record RecoveryWish(
     /// </summary>
     public (Catalog Catalog, Recovery Recovery) In(PgBackRest tool, Output output)
     {
-        (Catalog, Recovery)? Choose(Histories histories) =>
+        (Catalog Catalog, Recovery Recovery)? Choose(Histories histories) =>
             Time is { } time && !AcceptsGap && histories.Awaits(time, ArchiveDelay)
                 ? null
                 : histories.Choose(this);
@@ -86,6 +87,15 @@ internal sealed record RecoveryWish(
         {
             if (Histories.Ask(Histories.Read(tool, output), output, Choose) is { } chosen)
             {
+                // This is no refusal, because a running primary archives its files in any order.
+                if (chosen.Recovery.MissingAt is { } lsn && !AcceptsGap)
+                {
+                    output.Step(
+                        "Warning",
+                        $"the archive lacks WAL at {Wal.Format(lsn)}. Unless that still arrives, "
+                            + "the restore fails there, and needs --accept-loss");
+                }
+
                 return chosen;
             }
 
