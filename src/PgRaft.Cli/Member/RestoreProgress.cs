@@ -68,6 +68,10 @@ internal sealed record Recovery(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ulong? LastRecord { get; init; }
 
+    /// <summary>That record's time, if it is a commit. PostgreSQL does not note it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public DateTimeOffset? LastCommitAt { get; init; }
+
     /// <summary>Where the archive had a gap when a recovery to its end was planned.</summary>
     [JsonIgnore]
     public ulong? MissingAt { get; init; }

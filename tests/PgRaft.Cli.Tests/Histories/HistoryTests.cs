@@ -42,6 +42,7 @@ public sealed class HistoryTests : BackupTest
     {
         var site = await StartWithBackupAsync();
         await AwaitSavedAsync(site, "");
+        var sent = DateTimeOffset.UtcNow;
         await InsertAsync(site, 2);
         await ArchiveAsync(site);
         string time = await site.SqlAsync("SELECT now()");
@@ -51,8 +52,9 @@ public sealed class HistoryTests : BackupTest
         string stray = $"{Directory.GetDirectories($"{Repo}/archive/pgraft")[0]}/00000009.history";
         File.WriteAllText(stray, "1\t0/100\tanother cluster\n");
         var host = await NewHostAsync();
-        await host.ExpectAsync(0, "copy runs", "restore", "--copy", "--repo", Repo, "--to", time);
+        var copy = await host.JsonAsync("restore", "--copy", "--repo", Repo, "--to", time);
 
+        Assert.InRange((DateTimeOffset)copy["last_commit_at"]!, sent, DateTimeOffset.UtcNow);
         Assert.Equal("1\n2", await Moments.ReadCopyAsync(host, "TABLE t"));
         Assert.Equal(snapshot, await site.SqlAsync("SELECT pg_current_snapshot()"));
         Assert.EndsWith(

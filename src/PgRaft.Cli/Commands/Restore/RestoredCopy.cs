@@ -129,6 +129,7 @@ internal sealed class RestoredCopy(
 
         LaterState.Take(session, directory, timeline, tool, recovery.Archive!);
         end.Remove("segment");
+        end["last_commit_at"] = recovery.LastCommitAt ?? (DateTimeOffset?)end["last_commit_at"];
         (end["backup"], end["end_lsn"]) = (recovery.Label, Wal.Format(lsn));
         Preloaded.Write(Beside);
         return end;

@@ -69,6 +69,8 @@ internal sealed class Histories(History[] all)
                 "If it cannot be found, restore with --accept-loss.");
         }
 
+        bool isStopped = wish.Time is not null || endsEarly;
+        var last = isStopped ? history.FindLast(run, wish.Time ?? DateTimeOffset.MaxValue) : null;
         return (catalog, new(
             backup.Label, history.Followed, wish.Time is { } time ? PointInTime.TextOf(time) : null,
             wish.Point, wish.AcceptsGap || endsEarly ? null : catalog.LastSegment,
@@ -80,9 +82,8 @@ internal sealed class Histories(History[] all)
             MissingAt = hasGap && wish is { Time: null, Point: null } ? run.End : null,
             Archive = catalog.Archive,
             HighestTimeline = history.HighestTimeline,
-            LastRecord = wish.Time is not null || endsEarly
-                ? history.FindLast(run, wish.Time ?? DateTimeOffset.MaxValue)?.Lsn ?? 0
-                : null,
+            LastRecord = isStopped ? last?.Lsn ?? 0 : null,
+            LastCommitAt = last is { IsCommit: true } ? last.Time : null,
         });
     }
 
