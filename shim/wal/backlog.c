@@ -8,7 +8,7 @@
  * stored or agreed on: it follows from pg_wal, so it holds after a restart and without a leader.
  *
  * WAL has "piled up" if files wait that wal_keep_size would not keep.  Otherwise the archive is not
- * why a disk is full, and nothing happens here.
+ * why a disk is full, and nothing is paused or dropped.
  *
  * Threading: the worker's main thread.  It sets a timer only while files wait.
  *
@@ -46,6 +46,11 @@
 
 /* After failures the archiver would sleep for a minute. */
 #define WAKE_MS 10000
+
+#define CHECKPOINT_MS 5000
+
+/* The slot of a standby that was held keeps archived WAL until that standby has caught up. */
+#define CATCH_UP_MS 3600000
 
 static struct
 {
@@ -161,23 +166,31 @@ judge_archiver(void)
 
 /*
  * WAL since the last checkpoint cannot be removed.  So one is requested while room is lacking, which
- * PostgreSQL skips if nothing has happened, and one when the archive has caught up.
+ * PostgreSQL skips if nothing has happened, and one when the archive has caught up.  A standby also
+ * lacks room afterwards, when it gets the WAL of the whole outage at once.
  */
 static void
 make_room(XLogSegNo kept_from, bool is_listed)
 {
 	static int64 requested_ms = 0;
+	static int64 freeing_until_ms = 0;
+	int64		now_ms = pgraft_boot_ms();
 	bool		must_drop = pgraft_archive_overflow == PGRAFT_OVERFLOW_GAP && is_below(backlog.reserve_bytes, false);
 
 	backlog.is_freeing |= is_below(2 * backlog.reserve_bytes, false);
-	if (!backlog.is_freeing || !is_listed)
+	if (!is_listed || !pgraft_is_managed())
 		return;
-	if ((must_drop || backlog.is_held) && pgraft_boot_ms() - requested_ms >= WAKE_MS)
+	if ((must_drop || (RecoveryInProgress() && backlog.room_bytes < 2 * backlog.reserve_bytes)) &&
+		now_ms - requested_ms >= CHECKPOINT_MS)
 	{
-		requested_ms = pgraft_boot_ms();
+		requested_ms = now_ms;
 		RequestCheckpoint(CHECKPOINT_IMMEDIATE);
 	}
-	if (pgraft_remove_old_segments(kept_from, must_drop) && backlog.files == 0)
+	if (backlog.is_freeing)
+		freeing_until_ms = now_ms + CATCH_UP_MS;
+	else if (now_ms >= freeing_until_ms || backlog.room_bytes >= 2 * backlog.reserve_bytes)
+		return;
+	if (pgraft_remove_old_segments(kept_from, must_drop) && backlog.is_freeing && backlog.files == 0)
 	{
 		backlog.is_freeing = false;
 		RequestCheckpoint(CHECKPOINT_IMMEDIATE | CHECKPOINT_FORCE);
@@ -202,7 +215,7 @@ tend(void *unused)
 		list_files();
 		listed_ms = pgraft_boot_ms();
 	}
-	if (backlog.files > 0)
+	if (backlog.files > 0 || is_listed)
 		measure_room(timeline, Max(end, is_standby ? GetWalRcvFlushRecPtr(NULL, NULL) : 0) / wal_segment_size);
 	backlog.is_piled_up = backlog.pile_segment != 0 && backlog.pile_segment < kept_from;
 	limit_growth(is_standby);
