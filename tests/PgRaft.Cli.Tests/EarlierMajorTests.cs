@@ -13,7 +13,7 @@ public sealed class EarlierMajorTests : BackupTest
         await InsertAsync(site, 2);
         await ArchiveAsync(site);
         string[] before = ["--generation", await site.SqlAsync("SELECT pgraft.get_generation()")];
-        await site.JsonAsync(NewMajor.Upgrade);
+        await site.JsonAsync([.. NewMajor.Upgrade, "--transfer", "copy"]);
         await InsertAsync(site, 3);
         await site.AwaitAsync(0, "is complete", "backup");
         await site.AwaitAsync(3, "into a new directory", ["restore", .. before]);

@@ -191,6 +191,34 @@ public sealed class RestoreRefusalTests : LivedInTest
         Assert.Equal("2", await site.SqlAsync("SELECT count(*) FROM pgraft.nodes"));
     }
 
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task Commits_during_a_restore_are_archived_although_the_archiver_fails()
+    {
+        var site = await StartWithBackupAsync();
+
+        Assert.Contains("takes it back\n", await RestoreAroundAsync(site, GoBack, async () =>
+        {
+            // From now on pgBackRest fails for the old server's archiver alone.
+            File.Copy(Tool, $"{Tool}.real");
+            File.WriteAllText($"{Tool}.new", $"""
+                #!/bin/sh
+                case "$(pwd -P) $*" in
+                '{site.Data} '*' archive-push pg_wal/00000001'*) [ -d {site.Data}.old.* ] || exit 1
+                esac
+                exec {Tool}.real "$@"
+                """);
+            await Command.RunAsync("chmod", "755", $"{Tool}.new");
+            File.Move($"{Tool}.new", Tool, overwrite: true);
+            await InsertAsync(site, 2);
+        }));
+
+        Assert.Equal("1", await RowsAsync(site));
+        await site.AwaitAsync(0, "is complete", "backup");
+        await site.ExpectAsync(0, "this server alone", "restore", "--back");
+        Assert.Equal("1 2", await RowsAsync(site));
+    }
+
     // Holds the restore after its plan, by a pgBackRest that waits on a pipe before it fetches.
     private async Task<string> RestoreAroundAsync(Site site, string[] restore, Func<Task> meanwhile)
     {
