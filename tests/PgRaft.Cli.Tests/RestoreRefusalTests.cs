@@ -97,6 +97,23 @@ public sealed class RestoreRefusalTests : LivedInTest
     }
 
     [Fact]
+    [Trait("Category", "long")]
+    public async Task A_new_tablespace_gets_a_backup_without_a_command()
+    {
+        const string Last = "SELECT last_backup FROM pgraft.backup_plan";
+        var site = await StartWithBackupAsync();
+        string first = await site.SqlAsync(Last);
+
+        await site.SqlAsync(
+            $"CREATE TABLESPACE space LOCATION '{await TestRun.NewDirectoryAsync("space")}'");
+
+        await Poll.UntilAsync(
+            "a backup is made", () => site.SqlAsync(Last), last => last != first,
+            TimeSpan.FromSeconds(180));
+        await site.ExpectAsync(0, "The backups restore", "backup", "verify");
+    }
+
+    [Fact]
     public async Task A_member_that_returns_during_the_recovery_stops_the_restore()
     {
         var site = await StartWithBackupAsync();

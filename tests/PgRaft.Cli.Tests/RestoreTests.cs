@@ -59,35 +59,37 @@ public sealed class RestoreTests : LivedInTest
     }
 
     [Fact]
-    public async Task Of_two_generations_only_the_one_that_a_restore_would_follow_makes_backups()
+    public async Task Two_writers_notice_each_other_and_the_one_that_remains_makes_backups()
     {
-        const string Behind = "its latest commits cannot be restored";
-        var (old, _) = await StartAsync(2, Archives);
-        await old[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
-        await Task.WhenAll(old.Select(site => site.CrashAsync()));
+        const string Rival = "another cluster writes to the repository";
+        var old = (await StartAsync(1, Archives)).Sites[0];
+        await old.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await old.CrashAsync();
         var spare = await NewUnusedHostAsync();
         await spare.JsonAsync(RestoreOn(spare));
         await spare.AwaitAsync(3, "The last restore on this host has finished", RestoreOn(spare));
+        await spare.AwaitAsync(0, "is complete", "backup");
 
-        await Task.WhenAll(old.Select(site => site.PgCtlAsync("start")));
-        await InsertAsync(old[0], 2);
+        await old.PgCtlAsync("start");
+        await InsertAsync(old, 2);
 
-        await old[0].AwaitAsync(3, Behind, "backup");
-        Assert.Contains(Behind, (await old[0].TryRunAsync(["check"])).Output);
+        foreach (var site in (Site[])[old, spare])
+        {
+            await AwaitRivalAsync(site, "t");
+            await site.AwaitAsync(3, Rival, "backup");
+            Assert.Matches($"critical.*{Rival}", (await site.TryRunAsync(["check"])).Output);
+        }
 
-        // The way out, if the old cluster is the one that counts. A promotion does not ask the
-        // archive, so the successor must have seen the other generation's timelines first.
-        string timeline = await spare.SqlAsync("SELECT pg_walfile_name(pg_current_wal_lsn())");
-        await Poll.UntilAsync(
-            "the standby knows them",
-            () => File.Exists($"{old[1].Data}/pg_wal/{timeline[..8]}.history.skipped"),
-            TimeSpan.FromSeconds(90));
+        // Ten minutes pass after the rival's end. This cluster stays on the lower timeline.
         await spare.PgCtlAsync("stop");
-        await old[0].AwaitAsync(0, "Node 2 is the primary", "switchover", "--to", "2");
-        await InsertAsync(old[1], 3);
-        await ArchiveAsync(old[1]);
-        await old[1].AwaitAsync(0, "is complete", "backup", "--full");
-        Assert.Equal("1 2 3", await RowsOfCopyAsync());
+        string generation = await old.SqlAsync("SELECT pgraft.get_generation()");
+        await AwaitRivalAsync(old, "f", () => Command.TryRunAsync(
+            "find", $"{Repo}/archive", "-name", "0*", "!", "-name", $"*{generation}*", "-exec",
+            "touch", "-c", "-d", "-10 min", "{}", "+"));
+        await old.AwaitAsync(0, "is complete", "backup");
+        await InsertAsync(old, 3);
+        await ArchiveAsync(old);
+        Assert.Equal("1 2 3", await RowsOfCopyAsync("--generation", generation));
     }
 
     [Fact]
@@ -240,6 +242,17 @@ public sealed class RestoreTests : LivedInTest
         await InsertAsync(site, 4);
         Assert.Equal("1 2 4", await RowsAsync(site));
     }
+
+    private static Task AwaitRivalAsync(Site site, string wanted, Func<Task>? before = null) =>
+        Poll.UntilAsync(
+            $"whether there is a rival is {wanted}",
+            async () =>
+            {
+                await (before?.Invoke() ?? Task.CompletedTask);
+                await site.SqlAsync("SELECT pgraft.inspect_host()");
+                return await site.SqlAsync("SELECT rival IS NOT NULL FROM pgraft.backup_plan");
+            },
+            answer => answer == wanted, TimeSpan.FromSeconds(120));
 
     private async Task<string> RowsOfCopyAsync(params string[] target)
     {

@@ -40,6 +40,9 @@ public sealed class SeparateClusterTests : LivedInTest
 
         Assert.Empty(
             Directory.GetFiles(staging.Home, "pgbackrest.conf", SearchOption.AllDirectories));
+        File.CreateSymbolicLink($"{Repo} again", Repo);
+        await staging.ExpectAsync(
+            3, "belongs to another cluster", "backup", "setup", "--repo", $"{Repo} again");
         await staging.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", $"{Repo}2");
         RequireOneTimeline(Repo);
         RequireOneTimeline($"{production.Root}/own");

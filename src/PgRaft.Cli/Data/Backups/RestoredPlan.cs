@@ -47,7 +47,7 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
             else
             {
                 old = local.Rows(Shown).FirstOrDefault() ?? old;
-                Save(local, restore.Place, old, PlanKeys.In(server.Home, oldFiles), output);
+                Save(local, restore, old, PlanKeys.In(server.Home, oldFiles), output);
             }
 
             if (isUpdating)
@@ -78,9 +78,10 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
         }
     }
 
-    private void Save(Session local, string? name, JsonNode? old, PlanKeys keys, Output output)
+    private void Save(
+        Session local, RestoreProgress restore, JsonNode? old, PlanKeys keys, Output output)
     {
-        if ((name ?? (string?)old?["repository"]) is not { } repository)
+        if ((restore.Place ?? (string?)old?["repository"]) is not { } repository)
         {
             output.Step("Warning", "backups need \"pgraft backup setup --repo PLACE\" again");
             return;
@@ -98,9 +99,13 @@ internal sealed class RestoredPlan(LocalServer server, PgBackRest tool)
         store.Save(plan, keys);
         store.MakeDue();
         store.Note((OtherWriters.Result, null));
+        var own = plan.Configure(server, local);
+        if (restore.Recovery.HighestTimeline + 1 is { } timelineOfCopy)
+        {
+            Heartbeat.Claim(own, local, timelineOfCopy);
+        }
 
         // From this heartbeat on, whoever else writes there is a rival.
-        var own = plan.Configure(server, local);
         if (OtherWriters.TryBeat(own, server, local) is null)
         {
             _ = OtherWriters.Read(own, server, local);
