@@ -207,7 +207,7 @@ internal sealed class UpgradePlan(
         if (PgBackRest.IsIn((string)situation["archive_command"]!))
         {
             output.Step(
-                "Backups", "continue, but \"pgraft restore\" cannot go back to before the upgrade");
+                "Backups", "continue; restoring an earlier time needs the old version's programs");
         }
 
         Warn(sides, situation, lost);
