@@ -49,6 +49,9 @@
 
 #define CHECKPOINT_MS 5000
 
+/* If archiving has freed no room, a pause lasts until the primary may hand over again (WalDisk.cs). */
+#define AFTER_PILE_MS 35000
+
 /* The slot of a standby that was held keeps archived WAL until that standby has caught up. */
 #define CATCH_UP_MS 3600000
 
@@ -135,9 +138,15 @@ is_below(int64 bytes, bool is_in_force)
 static void
 limit_growth(bool is_standby)
 {
+	static int64 piled_up_ms = 0;
 	int64		half_bytes = backlog.reserve_bytes / 2;
 	int64		pause_bytes = pgraft_archive_overflow == PGRAFT_OVERFLOW_GAP ? half_bytes : backlog.reserve_bytes;
 
+	if (backlog.is_piled_up)
+		piled_up_ms = pgraft_boot_ms();
+	else if (backlog.pause != PGRAFT_PAUSE_NONE && backlog.room_bytes < pause_bytes + pause_bytes / 4 &&
+			 pgraft_boot_ms() - piled_up_ms < AFTER_PILE_MS)
+		return;
 	backlog.is_held = is_standby && is_below(half_bytes, backlog.is_held);
 	backlog.pause = is_standby ? PGRAFT_PAUSE_NONE :
 		is_below(backlog.reserve_bytes / 3, backlog.pause == PGRAFT_PAUSE_ALL) ? PGRAFT_PAUSE_ALL :

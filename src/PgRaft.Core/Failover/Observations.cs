@@ -40,6 +40,9 @@ public sealed record MemberObservation
     /// <summary>Its server has a problem that would make it a bad primary.</summary>
     public bool HasProblem { get; init; }
 
+    /// <summary>See <see cref="ArchiveState.IsPiledUp"/>.</summary>
+    public bool IsWalPiledUp { get; init; }
+
     /// <summary>Its data is a backup that has not caught up: it may lack commits that it once had.
     /// </summary>
     public bool IsRestored { get; init; }

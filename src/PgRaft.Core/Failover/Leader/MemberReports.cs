@@ -232,7 +232,8 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
             FollowsEpoch = (follows || mayConnect) && !isLeaving ? state.Epoch : 0,
             FlushedLsn = following?.FlushedLsn ?? 0,
             LagBytes = contact.LagOf(state, report.EndLsn),
-            HasProblem = report.Problem is not null || report.Archive.IsPiledUp,
+            HasProblem = report.Problem is not null || report.Archive.IsPaused,
+            IsWalPiledUp = report.Archive.IsPiledUp,
 
             // The last primary has made the newest timeline. If its data lacks that, it was
             // restored.

@@ -31,6 +31,7 @@ internal static class Succession
         .ThenBy(m => m.Shortcoming is not null)
         .ThenByDescending(m => m.IsRestarted && m.NodeId == state.Primary)
         .ThenBy(m => m.HasProblem)
+        .ThenBy(m => m.IsWalPiledUp)
         .ThenByDescending(m => m.Priority)
         .ThenByDescending(m => m.NodeId == state.Primary)
         .ThenBy(m => m.BacklogBytes / NotableBacklogBytes)

@@ -15,6 +15,10 @@ internal sealed class Joining(Roles roles, Draining draining)
     // An archiver that has made no progress for so long is not waited for.
     private const int ArchiverLimitMs = 30_000;
 
+    // Commits lack a standby for a moment after each change. That is no reason to risk WAL.
+    private const int NeededMs = 10_000;
+
+    private long? _neededSinceMs;
     private (ulong Lsn, long Epoch, long SinceMs) _standing;
     private bool _isTooFarBehind;
     private (int Files, long SinceMs) _unarchived;
@@ -238,10 +242,12 @@ internal sealed class Joining(Roles roles, Draining draining)
         }
 
         // Commits must not wait for an archive. The files are kept aside, and archived later.
-        if (server.Unarchived > 0
-            && (turn.NowMs - _unarchived.SinceMs < ArchiverLimitMs || LacksRoom(turn))
-            && turn.Answer.Status is not
-            { State: DatabaseState.CommitsWait, Code: not ReasonCodes.ArchiveFull })
+        bool isNeeded = turn.Answer.Status is
+        { State: DatabaseState.CommitsWait, Code: ReasonCodes.LacksStandbys or null };
+        _neededSinceMs = isNeeded ? _neededSinceMs ?? turn.NowMs : null;
+        if (server.Unarchived > 0 && (LacksRoom(turn)
+            ? !isNeeded || turn.NowMs - _neededSinceMs < turn.State.FailoverAfterMs + NeededMs
+            : !isNeeded && turn.NowMs - _unarchived.SinceMs < ArchiverLimitMs))
         {
             return new Move(MemberPhase.Joining)
             {

@@ -67,6 +67,13 @@ public sealed class FullArchiveScenarios
         cluster.Until("it is replaced", () => cluster.State is { Primary: not 1, IsSteady: true });
         (cluster.Primary.Server.Archiver, cluster[1].Side) = (Full, 0);
         cluster.Run(120_000);
+        for (int i = 0; i < 10; i++)
+        {
+            cluster.Primary.Server.Archiver = default;
+            cluster.Order(o => o.SwitchOver(0));
+            cluster.Run(20_000);
+        }
+
         Assert.Null(old.Replaced);
 
         (old.Unarchived, old.Archiver) = (0, default);
