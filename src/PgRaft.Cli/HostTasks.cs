@@ -85,7 +85,7 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
         },
         BackupSetup.StoreTask =>
             new(10 * Minute, new BackupSetup(server, _output).Store, IsLong: true),
-        PlanTrial.Task => new(5 * Minute, new PlanTrial(server, _output).Answer, IsLong: true),
+        PlanTrial.Task => new(PlanTrial.Limit, new PlanTrial(server, _output).Answer),
         BackupRun.ExpireTask => new(BackupRun.Limit, new BackupRun(server).Expire, IsLong: true),
         BackupRun.Task => new(BackupRun.Limit, new BackupRun(server).Make, IsLong: true),
         BackupEnd.IdleTask => new(Minute, new BackupEnd(server, _output).RequireIdle, IsLong: true),

@@ -8,14 +8,19 @@ namespace PgRaft.Cli.Tests;
 public sealed class BackupChangeTests : BackupTest
 {
     private static readonly string[] Setup = ["backup", "setup"];
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
 
     [Fact]
     public async Task A_refused_move_changes_nothing_and_a_new_primary_makes_up_a_missed_time()
     {
         var (sites, _) = await StartAsync(2, "archive_mode = on\n");
         var (first, second) = (sites[0], sites[1]);
+        first.Deadline = Patience;
         foreach (var (line, status, text) in ((string, int, string)[])
-            [("[global:archive-push]\nresume=n", 2, "'resume'"), ("a=1\nb=2", 1, "'b'")])
+            [
+                ("[global:archive-push]\nresume=n", 2, "'resume'"), ("a=1\nb=2", 1, "'b'"),
+                ("repo1-cipher-type=aes-256-cbc\nrepo1-cipher-pass=${PASS}", 2, "no variables"),
+            ])
         {
             File.WriteAllText($"{first.Root}/options", line);
             await first.ExpectAsync(
@@ -53,6 +58,7 @@ public sealed class BackupChangeTests : BackupTest
     public async Task A_second_repository_is_kept_like_the_first_and_outlives_it()
     {
         var site = (await StartAsync(1, "archive_mode = on\n")).Sites[0];
+        site.Deadline = Patience;
         var (far, options) = ($"{Repo}.far", $"{site.Root}/pgbackrest.conf");
         File.WriteAllText(options, $"""
             [global]
@@ -121,7 +127,7 @@ public sealed class BackupChangeTests : BackupTest
                 SELECT (value::json->>'{result}')::timestamptz > now() - interval '30 min' {Plan}
                 WHERE pgraft.inspect_host() IS NOT NULL
                 """),
-            answer => answer == "t", TimeSpan.FromSeconds(180));
+            answer => answer == "t", Patience);
     }
 
     // Moves the backups into the past. The index's checksum is the SHA-1 of its content as JSON.

@@ -50,7 +50,7 @@ public sealed class OptionsFileTests
     [InlineData("s3://b/a", "repo1-type=posix", "another place")]
     [InlineData("/a", "repo1-cipher-pass=secret", "nothing is encrypted")]
     [InlineData("/a", "repo1-cipher-pass=secret\nrepo1-cipher-type=none", "nothing is encrypted")]
-    [InlineData("/a", "repo1-cipher-pass=${secret}", "no variables")]
+    [InlineData("s3://b/a", "repo1-s3-key=${secret}", "no variables")]
     [InlineData("s3://b/a", "repo1-s3-endpoint=secret # ours", "part of the value")]
     [InlineData("s3://b/a", "repo1-s3-key=\"secret\"", "part of the value")]
     [InlineData("/a", "process-max=1\nprocess-max=2", "line 2 has another value")]
@@ -86,6 +86,15 @@ public sealed class OptionsFileTests
             new("/other", Stored),
             RepositoryPlace.Parse(
                 "/named", new("repo1-path=/other\nrepo1-cipher-pass=x"), false, null));
+    }
+
+    [Fact]
+    public void A_file_of_release_1_3_keeps_its_digest_and_its_backups()
+    {
+        const string Lines = "start-fast=y\nexpire-auto=n\n";
+
+        Assert.Equal(Lines, new OptionsFile($"[global]\n{Lines}").Unfiltered([]));
+        Assert.True(RepositoryPlace.Parse("/a", Lines).KeepsAll);
     }
 
     [Fact]

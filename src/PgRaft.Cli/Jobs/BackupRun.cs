@@ -223,8 +223,7 @@ internal sealed class BackupRun(LocalServer server)
         return [.. plan.Repos.Where(repo => isWanted(plan, repo, local))];
     }
 
-    // A host that does not know the schedule's time zone keeps to its longest pause. A gap stops
-    // asking for a backup once the first repository has one, so the second repeats what has failed.
+    // A host that does not know the schedule's time zone keeps to its longest pause.
     private bool IsDue(BackupPlan plan, int repo, Session local)
     {
         RevokeLeftovers(local);
@@ -235,7 +234,9 @@ internal sealed class BackupRun(LocalServer server)
             local.IsTrue(Due, [.. times.Prepend(next).Select(t => t is null ? null : $"{t:O}")]);
 
         return IsDueAt(last is null ? null : plan.Schedule?.After(last.Value))
-            || RepositoryCheck.WantsBackup(local)
+            || (repo == 1
+                ? RepositoryCheck.WantsBackup(local)
+                : TimeOf(local, 1, "gap_found_at") > last && IsDueAt(last))
             || (repo == 2 && times[^1] is { } failed && IsDueAt(failed))
             || (last is not null && IsDueAt(last)
                 && LacksTablespace(plan.Configure(server, local) with { Repo = repo }));

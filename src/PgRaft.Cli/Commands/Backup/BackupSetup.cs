@@ -144,6 +144,30 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
         || (plan.Program, plan.IsTuned) != (before.Program, before.IsTuned)
         || (plan.Schedule is { } schedule && schedule.Zone != before.Schedule?.Zone);
 
+    private static void RequireUsable(
+        RepositoryPlace place, RepositoryView view, Session local, bool isMove)
+    {
+        if (isMove && PlanTable.Exists(local))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                "hosts can try another place only with the extension's version 1.4",
+                "Finish the upgrade, and run ALTER EXTENSION pgraft UPDATE.");
+        }
+
+        if (!view.IsNew)
+        {
+            OtherWriters.RequireFree(view.Tool, local);
+        }
+        else if (OptionsFile.IsVariable(place.Find("cipher-pass")))
+        {
+            // A repository that is already encrypted with such a text has to keep it.
+            throw new CommandException(
+                ExitCode.Usage, "pgBackRest replaces no variables in the passphrase",
+                "Write the passphrase itself into the file.");
+        }
+    }
+
     private static string OutageOf(string choice) => "if unarchived WAL fills a disk, "
         + (choice == "gap"
             ? "it is dropped and the backups get a gap"
@@ -181,13 +205,14 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
             using var view = new RepositoryView(
                 plan.With(place), server, local, output.IsRehearsal ? "preview" : "view");
             bool isKnown = before?.Places.Any(place.IsAt) == true;
-            if (!isKnown && !view.IsNew)
+            if (!isKnown)
             {
-                OtherWriters.RequireFree(view.Tool, local);
+                RequireUsable(place, view, local, isMove: working is not null);
             }
 
             trials.AddRange(NeedsTrial(place, plan, working) ? [(place, view.IsNew)] : []);
-            if (view.DescribeLoss() is { } loss && (!isKnown || change.KeepDays is not null))
+            if (view.DescribeLoss() is { } loss && !plan.Place.KeepsAll
+                && (!isKnown || change.KeepDays is not null || before!.Place.KeepsAll))
             {
                 output.Step("Deletes", loss);
                 deletes = true;
@@ -229,6 +254,11 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
             {
                 output.Step("Warning", "older backups stay until a later backup deletes them");
             }
+        }
+
+        if (plan.Place.KeepsAll)
+        {
+            output.Step("Notice", "with expire-auto=n, no backup is deleted");
         }
 
         output.Step("Schedule", plan.Schedule is { } schedule
@@ -365,8 +395,10 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
             && Setting(session, "pgraft.clone_command") is var clone
             && (clone is "" || PgBackRest.IsIn(clone)))
         {
+            // Newer versions would compare the backup with the highest timeline, perhaps a rival's.
+            const string Restore = "--pg1-path=%p --target-timeline=current restore";
             new Config(_cluster, output.WithoutResults()).Change(
-                [("pgraft.clone_command", $"{tool.CommandOfServers} --pg1-path=%p restore")]);
+                [("pgraft.clone_command", $"{tool.CommandOfServers} {Restore}")]);
         }
     }
 }

@@ -24,6 +24,8 @@ internal sealed class PlanTrial(LocalServer server, Output output)
     private const string Exchange = "exchange";
     private const string End = "end";
 
+    public static readonly TimeSpan Limit = TimeSpan.FromMinutes(3);
+
     private static readonly TimeSpan StallLimit = TimeSpan.FromMinutes(2);
 
     private readonly ClusterAccess _cluster = new(server, output);
@@ -43,7 +45,7 @@ internal sealed class PlanTrial(LocalServer server, Output output)
         using var primary = _cluster.OpenPrimary();
         bool hasTasks = primary.MayCall("pgraft.run_task");
         void OnPrimary(string request) => _ = hasTasks
-            ? HostTask.RunLong(primary, Task, request)
+            ? Ask(primary, request)
             : BackupRun.OnPrimary(_cluster, Task, request, Answer);
 
         List<TrialFile> files = [TrialFile.New()];
@@ -111,15 +113,18 @@ internal sealed class PlanTrial(LocalServer server, Output output)
             isNew ? plan.With(plan.Place.Below(Subdirectory)) : plan, server, local, "trial");
         if (step != End)
         {
-            plan.Schedule?.RequireZone();
-            RequireValidOptions(view.Tool);
             if (step == Begin)
             {
                 view.Tool.Run("stanza-create");
             }
 
             files.ForEach(file => file.Read(view.Tool));
-            ((string?)request["own"] is { } own ? new TrialFile(own) : null)?.Write(view.Tool);
+            if ((string?)request["own"] is { } own)
+            {
+                plan.Schedule?.RequireZone();
+                RequireValidOptions(view.Tool);
+                new TrialFile(own).Write(view.Tool);
+            }
         }
         else if (!isNew)
         {
@@ -152,6 +157,13 @@ internal sealed class PlanTrial(LocalServer server, Output output)
         }
     }
 
+    // The task's own limit comes first, so a repository that hangs is not blamed on the server.
+    private static string Ask(Session session, string request)
+    {
+        session.Seconds = (int)Limit.TotalSeconds + Session.Patient;
+        return HostTask.Run(session, Task, request);
+    }
+
     private static CommandException Lags(MemberRow member) =>
         new(ExitCode.Unavailable, $"node {member.NodeId} has not caught up");
 
@@ -166,7 +178,7 @@ internal sealed class PlanTrial(LocalServer server, Output output)
         try
         {
             using var session = Wait.Get(output, StallLimit, () => Open(member));
-            HostTask.RunLong(session, Task, request);
+            Ask(session, request);
         }
         catch (CommandException e)
         {

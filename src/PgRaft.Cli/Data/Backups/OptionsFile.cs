@@ -125,6 +125,21 @@ internal sealed partial record OptionsFile
         return (TextOf(kept, place), [.. remarks.OrderBy(remark => remark.Line.Number)]);
     }
 
+    public static bool IsVariable(string? value) => Placeholder().IsMatch(value ?? "");
+
+    /// <summary>Returns all lines, joined as release 1.3 did if it has accepted the file.</summary>
+    public string Unfiltered(OrderedDictionary<string, string> place)
+    {
+        foreach (var line in _lines)
+        {
+            bool isPlain = line is { Stanza: Global, Command: "" }
+                && !(Repeatable().IsMatch(line.Name) && place.ContainsKey(line.Written));
+            place[isPlain ? line.Written : $"{line}"] = line.Value;
+        }
+
+        return string.Concat(place.Select(option => $"{option.Key}={option.Value}\n"));
+    }
+
     private static string TextOf(List<OptionLine> kept, OrderedDictionary<string, string> place)
     {
         string Given(string name) =>
@@ -169,7 +184,8 @@ internal sealed partial record OptionsFile
             kept.Find(each => each.Name == name)?.Value ?? place.GetValueOrDefault(name);
 
         bool isPassphrase = line.Name.Contains("-pass", StringComparison.Ordinal);
-        return Placeholder().IsMatch(line.Value) ? Misread("pgBackRest replaces no variables")
+        return !isPassphrase && IsVariable(line.Value)
+                ? Misread("pgBackRest replaces no variables")
             : !isPassphrase && Decorated().IsMatch(line.Value)
                 ? Misread("pgBackRest takes quotes and comments as part of the value")
             : Contradicts(line, place) ? Misread("this names another place than the command does")
@@ -196,7 +212,7 @@ internal sealed partial record OptionsFile
     [GeneratedRegex("^repo1-(path|type|s3-bucket|gcs-bucket|azure-container)$")]
     private static partial Regex Location();
 
-    [GeneratedRegex("^((repo1-)?retention-|expire-auto)")]
+    [GeneratedRegex("^(repo1-)?retention-")]
     private static partial Regex OfRetention();
 
     [GeneratedRegex(

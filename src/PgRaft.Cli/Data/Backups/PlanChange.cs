@@ -16,9 +16,11 @@ internal sealed record BackupWish(
     /// it is that release's, so that an upgrade does not apply the wish again.</summary>
     public string Describe()
     {
-        var place = RepositoryPlace.Read(Repo, OptionsFile);
-        return $"RepositoryPlace {{ Name = {Repo?.Trim().TrimEnd('/')}, "
-            + $"Options = {place?.Options} }} BackupWish {{ Repo = {Repo}, "
+        string name = $"{Repo}".Trim().TrimEnd('/');
+        string options =
+            Data.OptionsFile.Read(OptionsFile).Unfiltered(RepositoryPlace.OptionsOf(name));
+        return $"RepositoryPlace {{ Name = {name}, "
+            + $"Options = {options} }} BackupWish {{ Repo = {Repo}, "
             + $"OptionsFile = {OptionsFile}, Every = {Every}, Keep = {Keep} }}"
             + (this == new BackupWish(Repo, OptionsFile, Every, Keep) ? "" : $"{this}")
             + (SecondOptionsFile is null ? "" : File.ReadAllText(SecondOptionsFile));

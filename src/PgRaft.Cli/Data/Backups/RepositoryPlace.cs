@@ -16,6 +16,9 @@ internal sealed partial record RepositoryPlace(string Name, string Options)
 
     public bool IsMisnamed => !Name.Equals(Location, StringComparison.OrdinalIgnoreCase);
 
+    /// <summary>The user deletes old backups by other means, or never.</summary>
+    public bool KeepsAll => Options.Split('\n').Contains("expire-auto=n");
+
     public bool HasUnusedPassphrase =>
         Find("cipher-pass") is not null && Find("cipher-type") is null or "none";
 
@@ -99,7 +102,7 @@ internal sealed partial record RepositoryPlace(string Name, string Options)
         group $"line {remark.Line.Number} {remark.Line.Written}".Trim() by remark.Reason into lines
         select $"\n  {string.Join(", ", lines)}: {lines.Key}");
 
-    private static OrderedDictionary<string, string> OptionsOf(string place)
+    public static OrderedDictionary<string, string> OptionsOf(string place)
     {
         var parts = Place().Match(place).Groups;
         if (!parts[0].Success)
