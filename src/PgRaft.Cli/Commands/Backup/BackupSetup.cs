@@ -335,8 +335,10 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
 
     private void Restart(string primaryId)
     {
+        string ownId;
         using (var local = Session.OpenLocal(server, Session.Patient))
         {
+            ownId = Setting(local, "pgraft.node_id");
             if (IsArchiving(local) && !local.IsTrue(
                 "EXISTS (SELECT FROM pgraft.config_status WHERE pending_restart ~ 'archive_mode')"))
             {
@@ -367,6 +369,18 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
                 primaryId);
         });
         new Orders(_cluster, quiet).Switchover(primaryId);
+
+        // If this host's server has just handed over, it ends all sessions until it is a standby.
+        Wait.For(output, StallLimit, () =>
+        {
+            if (ownId != primaryId && !Files.Exists($"{server.Data}/standby.signal"))
+            {
+                return $"node {ownId} becomes a standby";
+            }
+
+            _cluster.OpenPrimary().Dispose();
+            return null;
+        });
     }
 
     private void BackUp()
