@@ -63,7 +63,11 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             FROM pgraft.database d
             """);
         RestoreReason.Apply(result, cluster.Server);
-        BackupReport.Qualify(result, BackupState.Read(session));
+        if (SummaryRow.Of(result).State == "healthy")
+        {
+            BackupReport.Qualify(result, BackupState.Read(session));
+        }
+
         var (servers, logins) = (ServersOf(session).ToArray(), new LoginComparison());
         JsonNode[] findings =
         [
