@@ -278,3 +278,25 @@ groups:
           severity: warning
         annotations:
           summary: "The test of a restore of {{ $labels.job }} is overdue"
+
+      - alert: PgraftArchiveFailing
+        expr: max by (job) (pgraft_archive_failing) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A server of {{ $labels.job }} cannot archive its WAL"
+
+      - alert: PgraftArchivePausesWrites
+        expr: max by (job) (pgraft_archive_writes_paused) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "Writes in {{ $labels.job }} are paused until the archive works"
+
+      - alert: PgraftArchiveDropped
+        expr: max by (job) (pgraft_archive_dropped_time_seconds) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "A server of {{ $labels.job }} has dropped WAL that was not archived"

@@ -291,3 +291,57 @@ tests:
               job: pgraft
             exp_annotations:
               summary: "The test of a restore of pgraft is overdue"
+  - name: PgraftArchiveFailing
+    interval: 1m
+    input_series:
+      - series: 'pgraft_archive_failing{job="pgraft", instance="a"}'
+        values: '0 1x5'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: PgraftArchiveFailing
+        exp_alerts: []
+      - eval_time: 4m
+        alertname: PgraftArchiveFailing
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: pgraft
+            exp_annotations:
+              summary: "A server of pgraft cannot archive its WAL"
+  - name: PgraftArchivePausesWrites
+    interval: 1m
+    input_series:
+      - series: 'pgraft_archive_writes_paused{job="pgraft", instance="a"}'
+        values: '0 0 1 1'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: PgraftArchivePausesWrites
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: PgraftArchivePausesWrites
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: pgraft
+            exp_annotations:
+              summary: "Writes in pgraft are paused until the archive works"
+  - name: PgraftArchiveDropped
+    interval: 1m
+    input_series:
+      - series: 'pgraft_archive_dropped_time_seconds{job="pgraft", instance="a"}'
+        values: '0 0 120 120 0'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: PgraftArchiveDropped
+        exp_alerts: []
+      - eval_time: 4m
+        alertname: PgraftArchiveDropped
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: PgraftArchiveDropped
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: pgraft
+            exp_annotations:
+              summary: "A server of pgraft has dropped WAL that was not archived"
