@@ -18,7 +18,7 @@ public sealed class BackupProofTests : BackupTest
         string hold = HoldRestores(), copy = $"{second.Home}/verify";
 
         // The job ends without a test while another node has the record.
-        await first.AwaitHealthyAsync();
+        await AwaitPlanAsync(first, "verify_obstacle IS NULL");
         long since = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
         await RunJobsUntilAsync(second, "the job has ended", () =>
             File.ReadAllLines($"{second.Home}/raft/jobs").Select(line => line.Split('\t'))

@@ -13,6 +13,7 @@ namespace PgRaft.Cli.Jobs;
 internal sealed class RepositoryCheck(LocalServer server)
 {
     private const int MostCauseBytes = 1000;
+    private const string NoStandby = "there is no standby";
 
     // For this time after a failover, the former primary may still archive what only it has.
     private static readonly TimeSpan LeftoverTime = TimeSpan.FromMinutes(3);
@@ -61,7 +62,11 @@ internal sealed class RepositoryCheck(LocalServer server)
             NOT EXISTS (SELECT FROM pgraft.cluster WHERE role = 'standby')
             """))
         {
-            after = after with { VerifyObstacle = "there is no standby" };
+            after = after with { VerifyObstacle = NoStandby };
+        }
+        else if (after.VerifyObstacle == NoStandby)
+        {
+            after = after with { VerifyObstacle = null };
         }
 
         if (Changes(before, after) is [_, ..] changes
