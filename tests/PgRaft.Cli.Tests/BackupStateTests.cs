@@ -23,6 +23,7 @@ public sealed class BackupStateTests
     [InlineData("rival", "'another writes'", 6, "another writes", "rival\t1")]
     [InlineData("last_backup_at", "'2026-03-07T00:00:00Z'", 6, "no backup was", "last_time")]
     [InlineData("checked_at", "'2026-03-09T11:00:00Z'", 6, "is unknown", "checked_time")]
+    [InlineData("verify_failure", "'damaged'", 6, "is unknown", "checked_time")]
     [InlineData("check_failure", "'denied'", 0, "is unknown", "checked_time")]
     [InlineData("failure", "'full'", 0, "has failed: full", "failed\t1")]
     [InlineData("damaged_backup", "'F'", 0, "damaged pages", "damaged\t1")]
@@ -45,6 +46,10 @@ public sealed class BackupStateTests
         Assert.Contains($"pgraft_backup_{figure}", figures);
         Assert.Equal(text != "is unknown", figures.Contains("restorable\t"));
     }
+
+    [Fact]
+    public void A_first_backup_that_has_failed_is_more_than_a_warning() => Assert.Equal(
+        "degraded", (string?)HeadlineOf(Well with { LastBackupAt = null, Failure = "x" })["state"]);
 
     [Fact]
     public void A_reading_without_news_is_recorded_only_now_and_then()

@@ -66,10 +66,18 @@ public sealed class ScheduledBackupTests : BackupTest
         await InsertAsync(site, 3);
         Assert.True(File.Exists($"{own}/{await ArchiveAsync(site)}"));
 
-        File.Delete(Directory.GetFiles(Repo, $"{lost}-*", SearchOption.AllDirectories).Single());
-        await site.ExpectAsync(1, "the archive continues to", "backup", "verify");
-        await site.ExpectAsync(6, "backup: the test of a restore at", "check");
-        await site.ExpectAsync(0, "is complete", "backup");
+        // The lock holds back the backup that the gap starts.
+        using (File.Open($"{site.Home}/pgbackrest/backup.lock", FileMode.Open))
+        {
+            File.Delete(
+                Directory.GetFiles(Repo, $"{lost}-*", SearchOption.AllDirectories).Single());
+            await site.ExpectAsync(1, "the archive continues to", "backup", "verify");
+            await site.ExpectAsync(6, "backup: the test of a restore at", "check");
+            await site.AwaitAsync(6, $"backups: the repository lacks the WAL file {lost}", "check");
+            await site.ExpectAsync(6, "The latest commits cannot be restored", "status");
+        }
+
+        await site.AwaitAsync(6, $"{lost}, which the latest commits do not need", "check");
         await site.ExpectAsync(0, "The backups restore", "backup", "verify");
 
         Directory.Move(Repo, $"{Repo}.gone");
@@ -78,7 +86,7 @@ public sealed class ScheduledBackupTests : BackupTest
         Assert.Matches("backup: the backup at .* has failed", findings);
         Assert.Contains("Warning: the backup at", (await site.TryRunAsync(["status"])).Output);
         var figures = await FiguresAsync(site);
-        Assert.InRange(figures.Count, 10, 16);
+        Assert.Equal(15, figures.Keys.Count(name => name != "restorable"));
         Assert.Equal(
             ("86400", "1", "0"),
             (figures["interval_seconds"], figures["failed"], figures["verify_failed"]));

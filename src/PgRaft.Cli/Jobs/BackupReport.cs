@@ -211,7 +211,7 @@ internal static class BackupReport
 
     // Before a generation's first backup, the readings are still those of the one before.
     private static List<BackupProblem> Problems(BackupState s) => s.LastBackupAt is null
-        ? [.. OfWriting(s), .. OfTest(s)]
+        ? [.. OfWriting(s)]
         : [.. OfWriting(s), .. OfReading(s), .. OfContent(s), .. OfSecond(s), .. OfTest(s)];
 
     private static string LinesOf(IEnumerable<BackupProblem> problems) => string.Concat(
@@ -239,7 +239,8 @@ internal static class BackupReport
         if (s.Failure is { } cause)
         {
             yield return new(
-                Warning, $"the backup at {TextTable.Time(s.FailedAt)} has failed: {cause}", Again);
+                s.LastBackupAt is null ? Critical : Warning,
+                $"the backup at {TextTable.Time(s.FailedAt)} has failed: {cause}", Again);
         }
 
         if (s.IsOverdue)
@@ -323,7 +324,7 @@ internal static class BackupReport
         if (s.VerifyFailure is { } cause)
         {
             yield return new(
-                Warning,
+                Critical,
                 $"the test of a restore at {TextTable.Time(s.VerifiedAt)} has failed: {cause}",
                 "Correct the cause, make a backup with --full, and run \"pgraft backup verify\".");
         }

@@ -26,7 +26,8 @@ internal sealed class RepositoryCheck(LocalServer server)
     [
         "last_backup", "last_backup_at", "restorable_from", "checked_at", "check_failure",
         "missing", "gap_found_at", "damaged_backup", "warnings", "second_restorable_from",
-        "second_missing", "second_problem", "verify_since", "verify_obstacle",
+        "second_missing", "second_problem", "verify_since", "verify_obstacle", "verified_at",
+        "verify_failure", "proven_at", "proof_seconds",
     ];
 
     public static bool WantsBackup(Session local) => BackupState.Read(local)?.WantsBackup == true;
@@ -94,9 +95,19 @@ internal sealed class RepositoryCheck(LocalServer server)
         var before = BackupState.Read(local) ?? throw BackupPlan.NotSetUp();
         string text = string.Join("; ", warnings.Distinct().Where(
             line => !Routine.Any(words => line.Contains(words, StringComparison.Ordinal))));
+
+        // A test from before a restore or an upgrade says nothing of the backups after it.
+        var kept = before.LastBackupAt is not null ? before : before with
+        {
+            VerifySince = null,
+            VerifiedAt = null,
+            VerifyFailure = null,
+            ProvenAt = null,
+            ProofSeconds = null,
+        };
         var after = Read(
             local,
-            before with
+            kept with
             {
                 LastBackup = null,
                 LastBackupAt = before.AsOf,
@@ -114,7 +125,7 @@ internal sealed class RepositoryCheck(LocalServer server)
     {
         string note = $"{dataDir}/unarchived_dropped";
         using var local = Files.Exists(note) ? HostLogin.Open(server) : null;
-        if (local is not null && BackupState.Read(local) is { IsRestorable: true } state
+        if (local is not null && BackupState.Read(local) is { IsWhole: true } state
             && state.LastBackupAt > File.GetLastWriteTimeUtc(note))
         {
             Files.Delete(note);

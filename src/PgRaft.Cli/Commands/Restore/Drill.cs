@@ -107,7 +107,8 @@ internal sealed class Drill(PgBackRest tool, Output output)
                 copy.Check();
             });
         }
-        catch (CommandException e) when (e.Code != ExitCode.Refused)
+        catch (Exception e)
+            when (e is IOException or CommandException { Code: not ExitCode.Refused })
         {
             RequireNoObstacle(bytes: 0);
             Record(cluster, e.Message);

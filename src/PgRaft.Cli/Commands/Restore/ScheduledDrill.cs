@@ -67,7 +67,7 @@ internal sealed class ScheduledDrill(LocalServer server)
         {
             End(e.Message);
         }
-        catch (CommandException e)
+        catch (Exception e)
         {
             // The result is recorded. The rest keeps the test from repeating if that has failed.
             Files.WritePrivate(Declined, "");
@@ -80,7 +80,7 @@ internal sealed class ScheduledDrill(LocalServer server)
     }
 
     private static bool IsDue(Session local) =>
-        BackupState.Read(local) is { IsRestorable: true } state && state.AsOf >= state.VerifyDueAt;
+        BackupState.Read(local) is { IsWhole: true } state && state.AsOf >= state.VerifyDueAt;
 
     private BackupPlan? TryBegin()
     {

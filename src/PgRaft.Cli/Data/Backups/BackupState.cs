@@ -54,10 +54,14 @@ internal sealed record BackupState(
 
     /// <summary>Whether the repository leads from a backup to the last archived commit. It is null
     /// before the first backup, and if the last reading has failed or is old.</summary>
-    public bool? IsRestorable =>
+    [JsonIgnore]
+    public bool? IsWhole =>
         LastBackupAt is null || CheckedAt is null || CheckFailure is not null || IsStale
             ? null
             : RestorableFrom is not null;
+
+    /// <summary>After a test has failed, it is not enough that all files are there.</summary>
+    public bool? IsRestorable => IsWhole == true && VerifyFailure is not null ? null : IsWhole;
 
     [JsonIgnore]
     public bool IsStale => LastBackupAt is not null && AsOf > CheckedAt + (2 * RecordEvery);
