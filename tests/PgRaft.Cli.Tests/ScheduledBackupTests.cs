@@ -73,7 +73,7 @@ public sealed class ScheduledBackupTests : BackupTest
                 Directory.GetFiles(Repo, $"{lost}-*", SearchOption.AllDirectories).Single());
             await site.ExpectAsync(1, "the archive continues to", "backup", "verify");
             await site.ExpectAsync(6, "backup: the test of a restore at", "check");
-            await site.AwaitAsync(6, $"backups: the repository lacks the WAL file {lost}", "check");
+            await site.AwaitAsync(6, $"backup: the repository lacks the WAL file {lost}", "check");
             await site.ExpectAsync(6, "The latest commits cannot be restored", "status");
         }
 
