@@ -14,6 +14,8 @@ public sealed class FromBackupTests : BackupTest
     {
         var (sites, invitation) = await StartAsync(1, "archive_mode = on\n");
         var (first, second) = (sites[0], await NewUnusedHostAsync());
+        first.Deadline = second.Deadline = TimeSpan.FromMinutes(3);
+        WrapTool();
         string[] join = [.. second.Join(invitation), "--from-backup"];
         await second.ExpectAsync(3, "backups are not set up", join);
         await first.JsonAsync("backup", "setup", "--repo", Repo);
@@ -21,7 +23,7 @@ public sealed class FromBackupTests : BackupTest
         await first.SqlAsync($"CREATE TABLESPACE far LOCATION '{space}'");
         await first.SqlAsync("ALTER TABLE t SET TABLESPACE far");
         await second.ExpectAsync(3, "a tablespace was created or dropped since", join);
-        await BackUpAsync(first);
+        await first.AwaitAsync(0, "is complete", "backup");
         await first.JsonAsync("config", "set", "work_mem=7MB");
         await InsertAsync(first, 2);
 
@@ -33,16 +35,20 @@ public sealed class FromBackupTests : BackupTest
 
         await AddAsync(invitation);
         await first.AwaitHealthyAsync();
+        await BackUpInViewAsync(first, second);
         await second.ExpectAsync(0, "from backup", "reinit", "--from-backup");
         int places = Directory.GetDirectories(space).Length;
         await second.ExpectAsync(0, second.OldData.Single(), "old-data");
         await second.ExpectAsync(0, $"its files in {space}", "old-data", "delete", "--check");
         Assert.Single(second.OldData);
-        Assert.Contains("replaced 1", await first.SqlAsync("SELECT pgraft.get_records()"));
+        await first.AwaitAsync(0, "replaced  2", "status");
 
         await second.ExpectAsync(0, "are deleted", "old-data", "delete");
 
         Assert.Empty(second.OldData);
+        await Poll.UntilAsync(
+            "the status has no old data", () => first.TryRunAsync(["status", "--json"]),
+            status => status.Output.Contains("\"old_data\":[]"), TimeSpan.FromSeconds(150));
         Assert.Equal(places - 1, Directory.GetDirectories(space).Length);
         Assert.Equal("1 2", await RowsAsync(second));
     }
@@ -86,8 +92,36 @@ public sealed class FromBackupTests : BackupTest
         return segment;
     }
 
-    private static async Task BackUpAsync(Site primary)
+    // The wrapper notes its calls, and can keep a backup from ending.
+    private void WrapTool()
     {
-        await primary.AwaitAsync(0, "is complete", "backup");
+        File.Copy(Environment.GetEnvironmentVariable("PGRAFT_PGBACKREST") ?? Tool, $"{Tool}.real");
+        File.WriteAllText(Tool, """
+            #!/bin/sh
+            [ "$1" = version ] || echo "$*" >>"$0.calls"
+            "$0.real" "$@" || exit
+            case $* in *' backup '*) while [ -e "$0.held" ]; do sleep 0.1; done ;; esac
+
+            """);
+    }
+
+    private async Task BackUpInViewAsync(Site primary, Site standby)
+    {
+        File.WriteAllText($"{Tool}.held", "");
+        var backup = standby.AwaitAsync(0, "is complete", "backup");
+        await primary.AwaitAsync(0, "A backup is running: 100 %", "status");
+        File.Delete($"{Tool}.held");
+        await backup;
+        await Poll.UntilAsync(
+            "no backup is shown", () => primary.TryRunAsync(["status"]),
+            status => !status.Output.Contains("A backup is running"), TimeSpan.FromSeconds(40));
+
+        string calls = File.ReadAllText($"{Tool}.calls");
+        Assert.Matches(@"--archive-async.*\bpush\..* archive-push", calls);
+        Assert.True(
+            calls.Contains("pgraft-spool/get.") || new DriveInfo(Repo).AvailableFreeSpace < 4e9);
+        Assert.Equal(
+            new PgBackRest(Tool, "").Version >= Tuning.WithBlocks, calls.Contains("--repo1-block"));
+        Assert.NotEmpty(Directory.GetDirectories(Repo, "bundle", SearchOption.AllDirectories));
     }
 }

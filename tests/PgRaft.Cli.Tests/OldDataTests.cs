@@ -67,10 +67,14 @@ public sealed class OldDataTests : IDisposable
         Assert.Single(AsideData.On(Server));
     }
 
-    [Fact]
-    public void Another_database_is_deleted_only_by_its_name()
+    [Theory]
+    [InlineData(SystemId + 1, "base/1")]
+    [InlineData(SystemId, $"pg_wal/archive_status/{Segment}.ready")]
+    [InlineData(SystemId, $"pgraft.unarchived/{Segment}")]
+    public void Another_database_or_unarchived_wal_is_deleted_only_by_name(ulong id, string file)
     {
-        string old = Make(Present + Time, SystemId + 1);
+        string old = Make(Present + Time, id);
+        Write($"{old}/{file}", []);
 
         Delete();
         Assert.True(Directory.Exists(old));

@@ -143,7 +143,9 @@ internal sealed class OldDataCommand(LocalServer server, Output output)
     {
         string? id = old.Kind != AsideData.Membership ? old.SystemId
             : SystemIdIn(Files.TryRead($"{old.Path}/{MemberFiles.Journal}"));
-        return old.Kind == AsideData.Copy || (old.Kind == AsideData.Membership && id is null) ? null
+        return old.Kind == AsideData.Copy ? null
+            : old.HasUnarchivedWal ? "it has WAL that it has not archived; name it to delete it"
+            : old.Kind == AsideData.Membership && id is null ? null
             : id is null ? "its database is unknown; name it to delete it"
             : id == Journal.Read(server)?.Membership.SystemId ? null
             : "it is not of this cluster's present database; name it to delete it";

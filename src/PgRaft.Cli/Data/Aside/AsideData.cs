@@ -26,6 +26,11 @@ internal sealed partial record AsideData(string Path, string Kind, string Former
         ? $"{BitConverter.ToUInt64(Files.ReadBytes($"{Path}/{ControlFile.Name}"))}"
         : null;
 
+    /// <summary>Whether segments wait for the archive there, which may then lack them.</summary>
+    public bool HasUnarchivedWal => Files.Names($"{Path}/pgraft.unarchived") is [_, ..]
+        || Files.Names($"{Path}/{Wal.Directory}/archive_status")
+            .Exists(name => name.Split('.') is [_, "ready"]);
+
     public static AsideData[] On(LocalServer server)
     {
         string journal = Libc.RealPath($"{server.Home}/{MemberFiles.Upgrade}");

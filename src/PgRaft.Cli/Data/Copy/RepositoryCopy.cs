@@ -93,7 +93,11 @@ internal sealed record RepositoryCopy(BackupPlan Plan, StoredBackup Backup, int 
         output.Step("Copy", $"from backup {Backup.Label} in {Plan.Place.Name}");
         (tool with { Progress = new Estimate(output, "Copy").Show }).Run(
         [
-            "restore", $"--pg1-path={directory}", $"--set={Backup.Label}", "--type=none",
+            "restore", $"--pg1-path={directory}", $"--set={Backup.Label}",
+
+            // Newer releases otherwise check the backup against the archive's highest timeline.
+            // The settings that they write for this recovery are replaced below.
+            "--target-timeline=current",
             .. tablespaces.Select(map => $"--tablespace-map={map}"),
         ]);
         Files.Delete(new ClusterFiles(directory).Directory);
