@@ -1,6 +1,5 @@
 // A standby is filled from the repository, and its old data is shown and deleted.
 using System.Text.Json.Nodes;
-using PgRaft.Cli.Base;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Jobs;
 

@@ -1,7 +1,6 @@
 // What "pgraft old-data" finds and deletes, on directories that only look like a server's.
 using System.Diagnostics;
 using System.Text.Json.Nodes;
-using PgRaft.Cli.Base;
 using PgRaft.Cli.Commands;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Host;

@@ -1,5 +1,4 @@
 // The defaults for pgBackRest, the reading of its log, and the estimate that is made of that.
-using PgRaft.Cli.Base;
 using PgRaft.Cli.Data;
 
 namespace PgRaft.Cli.Tests;
