@@ -41,6 +41,9 @@ internal sealed class BackupRun(LocalServer server)
     // retention removes only whole chains, and a restore has to read a chain from its start.
     private static readonly TimeSpan LongestChain = TimeSpan.FromDays(7);
 
+    // Reading the catalog of a distant bucket again would take most of a second.
+    private StoredBackup? _made;
+
     /// <summary>A superuser's session on this host's server, which must be the primary.</summary>
     public static Session OpenPrimary(LocalServer server) =>
         RequirePrimary(Session.OpenLocal(server, Session.Patient));
@@ -107,7 +110,7 @@ internal sealed class BackupRun(LocalServer server)
 
         using var local = OpenOwn();
         var tool = BackupPlan.Require(server, local).Configure(server, local);
-        return BackupReport.JsonOf(ReadOwn(tool, local).Usable.Last(), isUsable: true)
+        return BackupReport.JsonOf(_made ?? ReadOwn(tool, local).Usable.Last(), isUsable: true)
             .ToJsonString();
     }
 
@@ -359,7 +362,7 @@ internal sealed class BackupRun(LocalServer server)
     {
         if (tool.Repo == 1)
         {
-            new RepositoryCheck(server).RecordBackup(warnings);
+            _made = new RepositoryCheck(server).RecordBackup(warnings);
         }
         else
         {

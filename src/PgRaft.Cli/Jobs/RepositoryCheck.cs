@@ -30,6 +30,8 @@ internal sealed class RepositoryCheck(LocalServer server)
         "verify_failure", "proven_at", "proof_seconds",
     ];
 
+    private StoredBackup? _newest;
+
     public static bool WantsBackup(Session local) => BackupState.Read(local)?.WantsBackup == true;
 
     /// <summary>The results that differ. The time of the reading alone is no change until the
@@ -89,7 +91,7 @@ internal sealed class RepositoryCheck(LocalServer server)
 
     /// <summary>Records a backup that pgBackRest has finished, as the repository shows it.
     /// </summary>
-    public void RecordBackup(IEnumerable<string> warnings)
+    public StoredBackup? RecordBackup(IEnumerable<string> warnings)
     {
         using var local = HostLogin.Open(server);
         var before = BackupState.Read(local) ?? throw BackupPlan.NotSetUp();
@@ -117,6 +119,7 @@ internal sealed class RepositoryCheck(LocalServer server)
         PlanStore.Of(local).Note(after.CheckFailure is { } cause
             ? throw new CommandException(ExitCode.Failed, cause)
             : Changes(before, after));
+        return _newest;
     }
 
     /// <summary>Ends this host's note of WAL that it has dropped, once a later backup has been
@@ -179,7 +182,9 @@ internal sealed class RepositoryCheck(LocalServer server)
             (string)local.Value("(SELECT system_identifier::text FROM pg_control_system())")!;
         try
         {
-            state = WithFirst(state, Search(tool with { Repo = 1 }, systemId, wal, state, isJob));
+            var gaps = Search(tool with { Repo = 1 }, systemId, wal, state, isJob);
+            _newest = gaps.Last;
+            state = WithFirst(state, gaps);
         }
         catch (CommandException e)
         {

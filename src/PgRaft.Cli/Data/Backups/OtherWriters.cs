@@ -97,7 +97,7 @@ internal sealed record OtherWriters(
         PgBackRest tool, LocalServer server, Session local, Catalog own, int keepDays)
     {
         _ = TryBeat(tool, server, local);
-        var others = Read(tool with { Repo = 1 }, server, local);
+        var others = Read(tool with { Repo = 1 }, server, local, tool.Repo == 1 ? own : null);
         if (others?.Rival is { } rival)
         {
             throw new CommandException(
@@ -166,7 +166,8 @@ internal sealed record OtherWriters(
 
     /// <summary>Returns null if this server cannot tell: it is not the appointed primary, has no
     /// heartbeat yet, or the cluster still has members of release 1.3.</summary>
-    public static OtherWriters? Read(PgBackRest tool, LocalServer server, Session local)
+    public static OtherWriters? Read(
+        PgBackRest tool, LocalServer server, Session local, Catalog? known = null)
     {
         if (GenerationId.Ask(local) is not { } generation || Records.Of(local) is not { } records)
         {
@@ -174,7 +175,7 @@ internal sealed record OtherWriters(
         }
 
         // The server is asked after the listing, so that it takes no successor for a rival.
-        string archive = Catalog.Read(tool).Archive;
+        string archive = (known ?? Catalog.Read(tool)).Archive;
         var listing = tool.Ask("repo-ls", archive).AsObject();
         var beats = Heartbeat.In(archive, listing);
         if (beats.Where(b => b.Generation == generation).MaxBy(b => b.Written) is not { } own
