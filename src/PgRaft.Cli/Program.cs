@@ -24,8 +24,11 @@ internal static class Program
         try
         {
             IgnoreSystemAuthorities();
+
+            // A word that begins with "@", such as cron's @daily, names no file of arguments.
             var parsed = new Verbs(output).CreateRoot().Parse(
-                arguments is [] or ["help", ..] ? [.. arguments.Skip(1), "--help"] : arguments);
+                arguments is [] or ["help", ..] ? [.. arguments.Skip(1), "--help"] : arguments,
+                new() { ResponseFileTokenReplacer = null });
             if (parsed.Action is ParseErrorAction)
             {
                 var verb = parsed.RootCommandResult.Children.OfType<CommandResult>()

@@ -76,6 +76,7 @@ public sealed class BackupChangeTests : BackupTest
             [.. Setup, "--repo", Repo, "--repo-options", options, "--second-repo", far]);
         Assert.Contains($"{Repo}, for 14 days, encrypted with aes-256-cbc", printed);
         Assert.Contains("line 9 pg1-path", printed);
+        await site.ExpectAsync(0, "; next at", [.. Setup, "--schedule", "@daily", "--check"]);
 
         // After a week, the schedule makes a full backup, and only where one is due.
         await AgeAsync(far, days: 8);

@@ -168,6 +168,10 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
         }
     }
 
+    private static string TextOf(BackupSchedule schedule) =>
+        $"{schedule.Cron} in {schedule.Zone}; next at "
+        + TextTable.Time(schedule.After(DateTimeOffset.UtcNow));
+
     private static string OutageOf(string choice) => "if unarchived WAL fills a disk, "
         + (choice == "gap"
             ? "it is dropped and the backups get a gap"
@@ -219,6 +223,11 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
             }
         }
 
+        if (output.IsRehearsal && plan.Schedule is { } schedule)
+        {
+            output.Step("Plan", $"a backup at {TextOf(schedule)}");
+        }
+
         string question = (deletes ? "Those backups are deleted for good. "
                 : plan.KeepDays < before?.KeepDays
                 ? $"The retention falls from {Days(before.KeepDays)} to {Days(plan.KeepDays)}, "
@@ -262,8 +271,7 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
         }
 
         output.Step("Schedule", plan.Schedule is { } schedule
-            ? $"{schedule.Cron} in {schedule.Zone}; next at "
-                + TextTable.Time(schedule.After(DateTimeOffset.UtcNow))
+            ? TextOf(schedule)
             : "every " + BackupPeriod.TextOf(
                 (double)local.Value("extract(epoch FROM $1::interval)::float8", plan.Every)!));
     }
