@@ -77,6 +77,10 @@ public sealed class BackupChangeTests : BackupTest
         Assert.Contains($"{Repo}, for 14 days, encrypted with aes-256-cbc", printed);
         Assert.Contains("line 9 pg1-path", printed);
         await site.ExpectAsync(0, "; next at", [.. Setup, "--schedule", "@daily", "--check"]);
+        string[] list = ["backup", "list", "--repo"];
+        await site.ExpectAsync(1, "needs its passphrase", [.. list, Repo]);
+        File.WriteAllText(options, $"repo1-path={Repo}\n");
+        await site.ExpectAsync(2, "name one place", [.. list, far, "--repo-options", options]);
 
         // After a week, the schedule makes a full backup, and only where one is due.
         await AgeAsync(far, days: 8);

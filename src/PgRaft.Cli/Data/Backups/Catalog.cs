@@ -84,7 +84,8 @@ internal sealed record Catalog(
                 (int)status["code"]! == OtherStatus
                     ? $"the repository cannot be read: {status["message"]}"
                     : $"no backups of pgraft are found there: {status["message"]}",
-                "Check --repo and its options. A directory must be the same on all hosts.");
+                "Check --repo and its options. An encrypted repository needs its passphrase in "
+                    + "--repo-options, and a directory must be the same on all hosts.");
     }
 
     /// <summary>Returns the catalog as it looks from another timeline.</summary>

@@ -124,8 +124,9 @@ internal sealed record PgBackRest(string Program, string Directory)
         }
     }
 
-    public JsonNode Ask(params string[] arguments) =>
-        JsonNode.Parse(Run([.. arguments, "--output=json"]))!;
+    // With a wrong passphrase, pgBackRest quotes raw bytes in its JSON.
+    public JsonNode Ask(params string[] arguments) => JsonNode.Parse(
+        string.Concat(Run([.. arguments, "--output=json"]).Select(c => c < ' ' ? ' ' : c)))!;
 
     /// <summary>Runs pgBackRest, and returns its standard output.</summary>
     public string Run(params string[] arguments) => RunThrough([Program], arguments);

@@ -57,7 +57,20 @@ internal sealed partial record RepositoryPlace(string Name, string Options)
                 byRefusal[false].Any() ? $"These would not apply:{List(byRefusal[false])}" : null);
         }
 
-        string location = new RepositoryPlace(place, options).Location;
+        var named = new RepositoryPlace(place.Trim().TrimEnd('/'), options);
+        string location = named.Location;
+        if (remarks.Any(remark => remark.Verdict == Verdict.Misread) && named.IsMisnamed)
+        {
+            // Release 1.3 has written to the file's place, and its commands still have to find it.
+            string both = $"the file of options names {location}, and the command {named.Name}";
+            if (Directory.Exists($"{named.Name}/backup"))
+            {
+                throw new CommandException(ExitCode.Usage, both, "Make both name one place.");
+            }
+
+            output?.Step("Warning", $"{both}. This reads {location}");
+        }
+
         if (remarks is not [])
         {
             output?.Step("Options", $"of {location} that do not apply as written:{List(remarks)}");
