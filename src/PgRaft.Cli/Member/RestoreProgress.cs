@@ -23,6 +23,10 @@ internal sealed record RestoreProgress(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsSeparate { get; init; }
 
+    /// <summary>A running cluster reads the second repository of its plan.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsFromSecond { get; init; }
+
     /// <summary>The backup is from before a major upgrade.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsEarlierDatabase { get; init; }

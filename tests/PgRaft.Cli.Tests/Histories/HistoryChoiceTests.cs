@@ -153,6 +153,7 @@ public sealed class HistoryChoiceTests
         _archive.Stored.Last().Value[^1]++;
 
         Assert.Equal(_first.Commits[^2].Time, (DateTimeOffset)List()["restorable"]![0]!["until"]!);
+        Assert.Contains("then 000000010000000000000029 is missing", BackupList.TextOf(List()));
     }
 
     [Fact]

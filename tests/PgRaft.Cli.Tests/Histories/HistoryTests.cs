@@ -38,6 +38,29 @@ public sealed class HistoryTests : BackupTest
     }
 
     [Fact]
+    public async Task A_running_cluster_goes_back_by_its_second_repository_past_a_gap()
+    {
+        var site = await StartWithBackupAsync();
+        await site.ExpectAsync(0, "", "backup", "setup", "--second-repo", $"{Repo}2");
+        string label = (string)(await site.JsonAsync("backup", "list", "--repo", $"{Repo}2"))
+            ["backups"]![0]!["label"]!;
+        await InsertAsync(site, 2);
+        await site.SqlAsync("SELECT pg_create_restore_point('here')");
+        await InsertAsync(site, 3);
+        string segment = await ArchiveAsync(site);
+        File.Delete(Directory.GetFiles(Repo, $"{segment}-*", SearchOption.AllDirectories).Single());
+
+        // The gap may have started a backup.
+        await site.AwaitAsync(
+            0, "alone", "restore", "--repo", $"{Repo}2", "--to-point", "here", "--backup", label);
+
+        Assert.Equal("1 2", await RowsAsync(site));
+        Assert.Equal(
+            $"{Repo}|{Repo}2",
+            await site.SqlAsync("SELECT repository, second_repository FROM pgraft.backup_plan"));
+    }
+
+    [Fact]
     public async Task A_quiet_database_is_restored_to_a_time_after_its_last_commit()
     {
         var site = await StartWithBackupAsync();

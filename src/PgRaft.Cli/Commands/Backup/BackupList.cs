@@ -55,6 +55,7 @@ internal sealed class BackupList(ClusterAccess? cluster, Output output)
                 ["from"] = range.From,
                 ["until"] = range.Until,
                 ["overlaps"] = covered >= range.From,
+                ["missing_after"] = history.MissingAfter(range.Run),
             });
             covered = covered > range.Until ? covered : range.Until;
         }
@@ -101,7 +102,8 @@ internal sealed class BackupList(ClusterAccess? cluster, Output output)
                 times, ("GENERATION", r => (string?)r["generation"] ?? "gap"),
                 ("POSTGRESQL", r => r["major"]), ("FROM", r => Exact(r["from"]!)),
                 ("UNTIL", r => Exact(r["until"]!)),
-                ("NOTE", r => (bool?)r["overlaps"] == true ? "overlaps: give --generation" : "")));
+                ("NOTE", r => (bool?)r["overlaps"] == true ? "overlaps: give --generation"
+                    : r["missing_after"] is { } name ? $"then {name} is missing" : "")));
     }
 
     // These times are not rounded, so that --to takes each of them.

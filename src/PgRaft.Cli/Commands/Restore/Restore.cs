@@ -56,7 +56,8 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
         ? new(PgBackRest.Find(), SourceOf(Server))
         : PgBackRest.Of(Server);
 
-    private RestoredCopy Copy => new(CopyDirectory, Tool, Installation, Output)
+    private RestoredCopy Copy => new(
+        CopyDirectory, Tool with { Repo = Plan.IsFromSecond ? 2 : 1 }, Installation, Output)
     {
         Beside = Plan.WasMember || Progress.Old?.SystemId == Membership.SystemId ? Server : null,
         Places = Data.Places,

@@ -54,8 +54,12 @@ internal sealed class RestorePlan(
     public Journal Begin(Journal? earlier, RepositoryPlace? place, RecoveryWish wish)
     {
         RequireFitHost(earlier);
-        var reader = _reader = new RepositoryReader(place, server);
         using var primary = earlier is null ? null : OpenIfPrimary();
+        var second = primary is null ? null : BackupPlan.Read(server, primary)?.Second;
+        bool isSecond = second is not null && place?.Name == second.Name
+            && place != BackupPlan.Read(server, primary!)?.Place;
+        var reader = _reader = new RepositoryReader(isSecond ? second : place, server);
+        place = isSecond ? null : place;
         if (primary is not null)
         {
             ArchiveAll(primary, place, wish, earlier!.Progress.Verb == Restore.Verb);
@@ -105,6 +109,7 @@ internal sealed class RestorePlan(
                 recovery, place?.Name, earlier is not null, primary is not null, members)
             {
                 IsSeparate = IsSeparate,
+                IsFromSecond = isSecond,
                 IsEarlierDatabase = !catalog.IsCurrent,
                 PrimaryTimeline = timeline,
             },
@@ -168,7 +173,7 @@ internal sealed class RestorePlan(
             : primary is null
             ? "none of its members answers. They must not start again with their old data"
             : "once the restore has succeeded, the other members are removed, and later commits "
-                + "are only in the old data");
+                + "leave the database");
         if (primary is null && !IsSeparate)
         {
             output.Step("Plan", "it writes to the repository, and carries the backups on"

@@ -44,6 +44,10 @@ internal sealed class Histories(History[] all)
         && all.Any(history => history.Catalog.Usable.Any(backup => backup.RestorableFrom <= time))
         && !all.Any(history => history.Ranges.Any(range => range.Until >= time));
 
+    /// <summary>The segment that keeps the latest history from reaching further, if any.</summary>
+    public string? Missing =>
+        all is [.., { Ranges: [.., var range] } latest] ? latest.MissingAfter(range.Run) : null;
+
     public (Catalog Catalog, Recovery Recovery) Choose(RecoveryWish wish)
     {
         var named = Named(wish.Generation);
@@ -123,8 +127,11 @@ internal sealed class Histories(History[] all)
             after is null
                 ? $"the archived WAL ends before that target, at {until}"
                 : $"the repository has a gap from {until} to {PointInTime.TextOf(after.Value)}",
-            $"What clients saw at that time is not known. --accept-loss takes the data of {until}. "
-                + SeeList);
+            (last.History.MissingAfter(last.Range.Run) is { } name
+                ? $"The segment {name} is missing. If a second repository has it, name that with "
+                    + "--repo."
+                : "What clients saw at that time is not known.")
+            + $" --accept-loss takes the data of {until}. {SeeList}");
     }
 
     private static History LatestOf(History[] named)

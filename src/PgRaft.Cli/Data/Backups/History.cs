@@ -168,6 +168,12 @@ internal sealed class History
         return (new(backup.EndLsn, end), end < End);
     }
 
+    /// <summary>Returns the missing segment that ends a run, or null if no WAL follows.</summary>
+    public string? MissingAfter(WalRun run) => run.End >= End ? null : Wal.SegmentName(
+        _wal.Timelines[Followed].FirstOrDefault(
+            fork => fork.Lsn / _wal.SegmentBytes > run.End / _wal.SegmentBytes)?.Ended ?? Followed,
+        run.End, _wal.SegmentBytes);
+
     /// <summary>Returns the last record before the first one that is later than a time. It bisects,
     /// so it fetches about twelve segments of four thousand.</summary>
     public TimedRecord? FindLast(WalRun run, DateTimeOffset time)

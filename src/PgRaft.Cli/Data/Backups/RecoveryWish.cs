@@ -78,10 +78,18 @@ internal sealed record RecoveryWish(
     /// </summary>
     public (Catalog Catalog, Recovery Recovery) In(PgBackRest tool, Output output)
     {
-        (Catalog Catalog, Recovery Recovery)? Choose(Histories histories) =>
-            Time is { } time && !AcceptsGap && histories.Awaits(time, ArchiveDelay)
-                ? null
-                : histories.Choose(this);
+        (Catalog Catalog, Recovery Recovery)? Choose(Histories histories)
+        {
+            if (Time is not { } time || AcceptsGap || !histories.Awaits(time, ArchiveDelay))
+            {
+                return histories.Choose(this);
+            }
+
+            output.Progress("Waiting", "up to two minutes for " + (histories.Missing is { } name
+                ? $"the segment {name}, which is missing before later ones"
+                : "the WAL of that time"));
+            return null;
+        }
 
         for (var rest = TimeSpan.FromSeconds(2); ; Wait.Pause(rest))
         {
@@ -98,8 +106,6 @@ internal sealed record RecoveryWish(
 
                 return chosen;
             }
-
-            output.Progress("Waiting", "the primary archives that time within two minutes");
         }
     }
 }
