@@ -405,7 +405,7 @@ internal sealed class BackupRun(LocalServer server)
         new(isJson: false), Limit,
         () => TryLock() ?? throw new CommandException(ExitCode.Unavailable, "a backup is running"));
 
-    private FileStream? TryLock()
+    public FileStream? TryLock()
     {
         string directory = PgBackRest.DirectoryOf(server);
         Files.CreateDirectory(directory);

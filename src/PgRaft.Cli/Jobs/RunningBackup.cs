@@ -58,6 +58,25 @@ internal sealed class RunningBackup(LocalServer server)
         });
     }
 
+    /// <summary>Returns the processes of pgBackRest that back this member up.</summary>
+    public int[] FindProcesses() =>
+    [
+        .. Processes.All().Where(pid => Processes.TitleOf(pid) is var title
+            && title.Contains($" --config={PgBackRest.DirectoryOf(server)}/")
+            && title.Contains(" backup --type=")
+            && Files.IsSameFile($"/proc/{pid}/root{server.Home}", server.Home)),
+    ];
+
+    /// <summary>Ends the backup, also that to a second repository after it, and returns the lock.
+    /// pgBackRest continues or removes it at its next run.</summary>
+    public FileStream Interrupt(Output output) => Wait.Get(output, TimeSpan.FromMinutes(2), () =>
+    {
+        const int Terminate = 15;
+        Array.ForEach(FindProcesses(), pid => _ = Libc.kill(pid, Terminate));
+        return new BackupRun(server).TryLock()
+            ?? throw new CommandException(ExitCode.Unavailable, "the backup ends");
+    });
+
     public string TellVersion()
     {
         using var local = HostLogin.Open(server);

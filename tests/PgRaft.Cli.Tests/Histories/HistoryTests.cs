@@ -20,7 +20,20 @@ public sealed class HistoryTests : BackupTest
         await site.SqlAsync("DROP DATABASE shop");
         await InsertAsync(site, 3);
 
-        await site.ExpectAsync(0, "this server alone", "restore", "--to", early);
+        // The first backup from now on never ends by itself.
+        string pipe = $"{site.Root}/pipe";
+        File.Move(Tool, $"{Tool}.real");
+        File.WriteAllText(Tool, $"""
+            #!/bin/sh
+            case "$*" in *' backup '*) mkfifo {pipe} 2>/dev/null && read -r _ <{pipe} ;; esac
+            exec {Tool}.real "$@"
+            """);
+        await Command.RunAsync("chmod", "755", Tool);
+        var backup = site.TryRunAsync(["backup"]);
+        await Poll.UntilAsync("it runs", () => File.Exists(pipe), TimeSpan.FromSeconds(90));
+
+        await site.ExpectAsync(0, "the backup that is running is ended", "restore", "--to", early);
+        Assert.Equal(1, (await backup).Status);
         await InsertAsync(site, 4);
         Assert.Equal("1 4", await RowsAsync(site));
 

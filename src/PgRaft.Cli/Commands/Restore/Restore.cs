@@ -109,7 +109,17 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             journal.Progress.Stage = Progress.Done;
         }
 
-        using var noBackup = journal?.Progress.IsDone == true ? new BackupRun(server).Lock() : null;
+        // Each restore starts a backup, which may take hours, and must not hold up a second
+        // attempt.
+        var backup = new RunningBackup(server);
+        bool isMember = journal?.Progress.IsDone == true;
+        bool endsBackup = isMember && backup.FindProcesses() is [_, ..];
+        using var noBackup = isMember && !endsBackup ? new BackupRun(server).Lock() : null;
+        if (endsBackup)
+        {
+            output.Step("Plan", "the backup that is running is ended");
+        }
+
         using var plan = new RestorePlan(options, server, output, purpose);
         if (journal is null or { Progress.IsDone: true })
         {
@@ -124,6 +134,7 @@ internal sealed class Restore(Journal journal, SetupOptions options, Output outp
             output.Step("Restore", $"continues with {journal.Progress.Restore!.Recovery.Text}");
         }
 
+        using var ended = endsBackup ? backup.Interrupt(output) : null;
         new Runner(new Restore(journal, options, output) { Watch = plan.Watch }).Complete();
         return ExitCode.Done;
     }
