@@ -94,6 +94,7 @@ public sealed class BackupChangeTests : BackupTest
         Array.ForEach(FilesIn(Repo, "archive.info*"), File.Delete);
         await InsertAsync(site, 2);
         await site.ExpectAsync(1, "Put that file back", Setup);
+        await site.AwaitAsync(1, "keep only the other one", "restore", "--to", "1s ago");
         await site.ExpectAsync(0, "get a gap", [.. Setup, "--archive-overflow", "gap"]);
         await site.ExpectAsync(6, "has lost archive/pgraft/archive.info", "check");
         await site.AwaitAsync(1, "in the second repository is complete", "backup");

@@ -217,7 +217,18 @@ internal sealed class RestorePlan(
 
         primary.Execute(
             "BEGIN READ WRITE; SELECT pg_logical_emit_message(true, 'pgraft', ''); COMMIT");
-        plan.Configure(server, primary).Run("check");
+        try
+        {
+            plan.Configure(server, primary).Run("check");
+        }
+        catch (CommandException e)
+        {
+            throw new CommandException(
+                e.Code, "the primary cannot archive its latest WAL, so nothing was restored",
+                "Repair the repository, or keep only the other one with \"pgraft backup setup "
+                    + $"--repo PLACE --second-repo none\". {ByCopy}",
+                e.Message);
+        }
     }
 
     private Membership KeepMembership(Membership membership, Catalog catalog)
