@@ -19,6 +19,7 @@ public sealed class EarlierMajorTests : BackupTest
         await site.AwaitAsync(3, "into a new directory", ["restore", .. before]);
 
         var staging = await NewUnusedHostAsync();
+        await staging.ExpectAsync(3, "another major version", RestoreOn(staging, "--separate"));
         await staging.JsonAsync([.. RestoreOn(staging, "--separate"), .. before]);
         Assert.Equal("1 2", await RowsAsync(staging));
 

@@ -6,6 +6,9 @@ namespace PgRaft.Cli.Host;
 
 internal sealed partial record Installation(string BinDirectory) : IToolRunner
 {
+    public int ReadMajor() =>
+        int.Parse(Number().Match(Programs.Run(PathOf("postgres"), "-V")).Value, null);
+
     public static Installation Find(LocalServer server, int major)
     {
         string?[] places =

@@ -206,7 +206,8 @@ public sealed class YearTests : LivedInTest
     {
         var host = await NewUnusedHostAsync();
         await _person.CompleteAsync(
-            host, ["restore", "--separate", "--repo", Repo, .. host.Init[1..]], _random.Next(3));
+            host, ["restore", "--separate", "--replace", "--repo", Repo, .. host.Init[1..]],
+            _random.Next(3));
         await InsertAsync(host, 2);
         await host.SqlAsync("DELETE FROM ledger; SELECT pg_switch_wal()");
         await Owned.Pop().DisposeAsync();

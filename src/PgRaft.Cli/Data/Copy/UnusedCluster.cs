@@ -62,6 +62,12 @@ internal sealed class UnusedCluster(Installation installation)
                 return reason;
             }
 
+            // Once that server has stopped, these programs could not repeat the check.
+            if (server.Major != installation.ReadMajor())
+            {
+                return $"it is of another major version, {server.Major}";
+            }
+
             using var session = Session.OpenLocal(server, Session.Patient);
             return session.Execute(Check);
         });
