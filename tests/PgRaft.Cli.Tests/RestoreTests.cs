@@ -243,7 +243,8 @@ public sealed class RestoreTests : LivedInTest
         Assert.Equal("1 2 4", await RowsAsync(site));
     }
 
-    private static Task AwaitRivalAsync(Site site, string wanted, Func<Task>? before = null) =>
+    private static Task<string> AwaitRivalAsync(
+        Site site, string wanted, Func<Task>? before = null) =>
         Poll.UntilAsync(
             $"whether there is a rival is {wanted}",
             async () =>
