@@ -135,7 +135,7 @@ internal sealed partial class Verbs
     private ExitCode RestoreBackup(ParseResult given)
     {
         var (place, wish) = (PlaceOf(given), RecoveryWish.Of(given));
-        if (RestorePurposes.Of(given) is var purpose and not RestorePurpose.Copy)
+        if (RestorePurposes.Of(given, output) is var purpose and not RestorePurpose.Copy)
         {
             return Restore.Run(SetupOptions.Of(given), Member(given), output, place, wish, purpose);
         }

@@ -115,7 +115,7 @@ public sealed class RepositoryOwnerTests
     }
 
     [Theory]
-    [InlineData("--copy --port 6000", "--port")]
+    [InlineData("--copy --port 6000 --name x", "--name")]
     [InlineData("--copy --separate", "--separate")]
     [InlineData("--separate --take-over", "--take-over")]
     [InlineData("--name staging", "--name")]
@@ -128,6 +128,7 @@ public sealed class RepositoryOwnerTests
         };
         Assert.StartsWith(
             $"{option} does not apply",
-            Assert.Throws<CommandException>(() => RestorePurposes.Of(restore.Parse(line))).Message);
+            Assert.Throws<CommandException>(
+                () => RestorePurposes.Of(restore.Parse(line), new(isJson: true))).Message);
     }
 }

@@ -24,6 +24,7 @@ public sealed class RestoreRefusalTests : LivedInTest
         var other = await NewHostAsync();
         await other.CreateDatabaseAsync(mark: 2);
         await other.ExpectAsync(3, "is in use", "restore", "--copy", "--repo", Repo);
+        await other.ExpectAsync(3, "is ignored", "restore", "--copy", "--repo", Repo, "--port=1");
         await other.ExpectAsync(3, "members of that cluster still run", RestoreOn(other));
         await site.CrashAsync();
         await other.ExpectAsync(3, "has a database that may be in use", RestoreOn(other));

@@ -1,4 +1,5 @@
-// What a restore is for, as its options say. An option that would have no effect is refused.
+// What a restore is for, as its options say. An option that would have no effect is refused, or
+// gets a warning if release 1.3 has accepted it.
 // Threading: stateless. Failure: CommandException.
 using System.CommandLine;
 using static PgRaft.Cli.Member.BackupOptions;
@@ -18,12 +19,9 @@ internal enum RestorePurpose
 internal static class RestorePurposes
 {
     private static readonly Option[] OfCluster =
-    [
-        Separate, TakeOver, Name, Port, Address, Zone, RaftPort, CertificateFile, KeyFile, Allow,
-        AuthorityFile,
-    ];
+        [Port, Address, Zone, RaftPort, CertificateFile, KeyFile, Allow, AuthorityFile];
 
-    public static RestorePurpose Of(ParseResult given)
+    public static RestorePurpose Of(ParseResult given, Output output)
     {
         RestorePurpose Without(RestorePurpose purpose, string hint, params Option[] unfit) =>
             Array.Find(unfit, each => given.GetResult(each) is { Implicit: false }) is { } option
@@ -31,12 +29,18 @@ internal static class RestorePurposes
                     ExitCode.Usage, $"{option.Name} does not apply to this restore", hint)
                 : purpose;
 
+        foreach (var option in OfCluster.Where(
+            each => given.GetValue(AsCopy) && given.GetResult(each) is { Implicit: false }))
+        {
+            output.Step("Warning", $"{option.Name} is ignored, because a copy has only a socket");
+        }
+
         return given.GetValue(AsCopy)
                 ? Without(
                     RestorePurpose.Copy,
                     "A copy has only a socket in its directory. For a server that other hosts "
                         + "reach, give --separate instead of --copy.",
-                    OfCluster)
+                    Separate, TakeOver, Name)
             : given.GetValue(Separate)
                 ? Without(RestorePurpose.Separate, "Give --separate or --take-over.", TakeOver)
             : Without(
