@@ -88,7 +88,12 @@ public sealed class HistoryTests : BackupTest
         string stray = $"{Directory.GetDirectories($"{Repo}/archive/pgraft")[0]}/00000009.history";
         File.WriteAllText(stray, "1\t0/100\tanother cluster\n");
         var host = await NewHostAsync();
-        var copy = await host.JsonAsync("restore", "--copy", "--repo", Repo, "--to", time);
+
+        // The command may wait two minutes for a heartbeat. An inspection sends one at once.
+        host.Deadline += TimeSpan.FromMinutes(2);
+        var restore = host.JsonAsync("restore", "--copy", "--repo", Repo, "--to", time);
+        await site.SqlAsync("SELECT pgraft.inspect_host()");
+        var copy = await restore;
 
         Assert.InRange((DateTimeOffset)copy["last_commit_at"]!, sent, DateTimeOffset.UtcNow);
         Assert.Equal("1\n2", await Moments.ReadCopyAsync(host, "TABLE t"));
