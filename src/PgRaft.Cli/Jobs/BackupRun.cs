@@ -141,7 +141,7 @@ internal sealed class BackupRun(LocalServer server)
             }
 
             // A later time is that after a gap in the archive, which is still there.
-            var first = ReadOwn(tool, local).Usable.First().Ended.AddSeconds(1);
+            var first = ReadOwn(tool, local).Usable.First().RestorableFrom;
             if (TimeOf(local, repo, "restorable_from") < first)
             {
                 PlanStore.Of(local).Note((Column(repo, "restorable_from"), $"{first:O}"));
@@ -369,7 +369,7 @@ internal sealed class BackupRun(LocalServer server)
             // The job that looks for gaps keeps the start of the restorable time up to date.
             using var local = OpenOwn();
             var from = TimeOf(local, tool.Repo, "restorable_from")
-                ?? ReadOwn(tool, local).Usable.Last().Ended.AddSeconds(1);
+                ?? ReadOwn(tool, local).Usable.Last().RestorableFrom;
             Record(tool.Repo, ("last_backup_at", PlanStore.Now), ("restorable_from", $"{from:O}"));
         }
 

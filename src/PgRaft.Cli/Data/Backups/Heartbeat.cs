@@ -64,9 +64,6 @@ internal sealed partial record Heartbeat(
             AND NOT pg_is_in_recovery()
         """;
 
-    /// <summary>Returns those of the repository's present database.</summary>
-    public static Heartbeat[] List(PgBackRest tool) => Catalog.Read(tool).Heartbeats;
-
     /// <param name="archive">The path of a WAL archive.</param>
     /// <param name="listing">What repo-ls says of it.</param>
     public static Heartbeat[] In(string archive, JsonObject listing) =>
@@ -127,10 +124,6 @@ internal sealed partial record Heartbeat(
 
         Files.Delete(path);
     }
-
-    /// <summary>Returns null if the file is damaged.</summary>
-    public HeartbeatContent? Read(PgBackRest tool) =>
-        HeartbeatContent.Parse(tool.Run("repo-get", Path));
 
     // Returns the start of the present segment, if that has no commit, and the one before it has
     // been archived. An idle server leaves a segment open for ever.
