@@ -380,11 +380,9 @@ internal sealed class BackupRun(LocalServer server)
     // that was set up later lacks it, and a restore cannot follow the timeline without it.
     private void ArchiveHistory(Catalog catalog, PgBackRest tool)
     {
-        string file = $"{server.Data}/{Wal.Directory}/{catalog.Timeline:X8}.history";
-        bool HasHistory() =>
-            tool.Ask("repo-ls", catalog.Archive).AsObject().ContainsKey(Path.GetFileName(file));
-
-        if (Files.Exists(file) && !HasHistory())
+        string name = $"{catalog.Timeline:X8}.history";
+        string file = $"{server.Data}/{Wal.Directory}/{name}";
+        if (Files.Exists(file) && !catalog.Listing.ContainsKey(name))
         {
             try
             {
@@ -393,7 +391,7 @@ internal sealed class BackupRun(LocalServer server)
             catch (CommandException)
             {
                 // The command also fails if only the other repository is down.
-                if (!HasHistory())
+                if (!tool.Ask("repo-ls", catalog.Archive).AsObject().ContainsKey(name))
                 {
                     throw;
                 }

@@ -141,8 +141,8 @@ internal sealed class RepositoryCheck(LocalServer server)
     private static string? TextOf(string[] names) => names is [] ? null : string.Join(' ', names);
 
     // An empty file is what a full disk or a crash leaves of one.
-    private static IEnumerable<string> List(PgBackRest tool, string path) =>
-        tool.Ask("repo-ls", path).AsObject()
+    private static IEnumerable<string> List(PgBackRest tool, Catalog catalog, string path) =>
+        (path == catalog.Archive ? catalog.Listing : tool.Ask("repo-ls", path).AsObject())
             .Where(entry => (long?)entry.Value!["size"] != 0).Select(entry => entry.Key);
 
     // The same time in another zone is no change.
@@ -240,7 +240,7 @@ internal sealed class RepositoryCheck(LocalServer server)
         }
 
         string turns = $"{tool.Directory}/listed.{tool.Repo}";
-        var search = new GapSearch(catalog.Archive, wal, path => List(tool, path))
+        var search = new GapSearch(catalog.Archive, wal, path => List(tool, catalog, path))
         {
             Turns = [.. NamesIn(Files.Read(turns))],
         };

@@ -59,6 +59,9 @@ internal sealed record Catalog(
     /// <summary>False for a database that a major upgrade has replaced.</summary>
     public bool IsCurrent { get; init; } = true;
 
+    /// <summary>What repo-ls has said of <see cref="Archive"/>. Nobody changes it.</summary>
+    public JsonObject Listing { get; init; } = [];
+
     public Heartbeat[] Heartbeats { get; init; } = [];
 
     public IEnumerable<StoredBackup> Usable => Backups.Where(IsUsable);
@@ -133,6 +136,7 @@ internal sealed record Catalog(
             last)
         {
             Archive = archive,
+            Listing = listing,
             Heartbeats = Heartbeat.In(archive, listing),
         };
     }

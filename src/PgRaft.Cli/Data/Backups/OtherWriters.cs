@@ -96,8 +96,16 @@ internal sealed record OtherWriters(
     public static bool AdmitBackup(
         PgBackRest tool, LocalServer server, Session local, Catalog own, int keepDays)
     {
-        _ = TryBeat(tool, server, local);
-        var others = Read(tool with { Repo = 1 }, server, local, tool.Repo == 1 ? own : null);
+        // Whoever had gone at the last heartbeat, and has not written since, is gone now too.
+        var others = tool.Repo == 1 && own.Heartbeats.Any(beat => beat.Timeline == own.Timeline)
+            ? Read(tool, server, local, own)
+            : null;
+        if (others is not { AreAllGone: true })
+        {
+            _ = TryBeat(tool, server, local);
+            others = Read(tool with { Repo = 1 }, server, local);
+        }
+
         if (others?.Rival is { } rival)
         {
             throw new CommandException(
@@ -175,9 +183,8 @@ internal sealed record OtherWriters(
         }
 
         // The server is asked after the listing, so that it takes no successor for a rival.
-        string archive = (known ?? Catalog.Read(tool)).Archive;
-        var listing = tool.Ask("repo-ls", archive).AsObject();
-        var beats = Heartbeat.In(archive, listing);
+        var catalog = known ?? Catalog.Read(tool);
+        var (archive, listing, beats) = (catalog.Archive, catalog.Listing, catalog.Heartbeats);
         if (beats.Where(b => b.Generation == generation).MaxBy(b => b.Written) is not { } own
             || local.Rows(OwnWal) is not [{ } wal])
         {
