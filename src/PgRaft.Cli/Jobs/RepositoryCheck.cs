@@ -223,11 +223,14 @@ internal sealed class RepositoryCheck(LocalServer server)
         var marks = Files.Names($"{directory}/archive_status").ToHashSet();
         var promoted = File.GetLastWriteTimeUtc($"{directory}/{timeline:X8}.history");
         bool isNew = (DateTime.UtcNow - promoted).Duration() < LeftoverTime;
+
+        // No server of an earlier generation is left to archive anything.
+        uint first = FirstWrite.Read(local)?.Timeline ?? 0;
         return new(
             timeline, Wal.ReadHistory(server.Data, timeline),
             Wal.ParseLsn((string)row["lsn"]!)!.Value, (ulong)row["bytes"]!,
             name => !known.Contains(name) && (marks.Contains($"{name}.ready")
-                || (isNew && Wal.TimelineOf(name) < timeline)));
+                || (isNew && Wal.TimelineOf(name) is { } of && of >= first && of < timeline)));
     }
 
     private static Gaps Search(

@@ -74,6 +74,23 @@ public sealed class HistoryTests : BackupTest
     }
 
     [Fact]
+    public async Task A_restored_cluster_does_not_wait_for_WAL_that_its_predecessor_has_lost()
+    {
+        var site = await StartWithBackupAsync();
+        await InsertAsync(site, 2);
+        string lost = await ArchiveAsync(site);
+        await site.ExpectAsync(0, "is complete", "backup");
+        await site.CrashAsync();
+        File.Delete(Directory.GetFiles(Repo, $"{lost}-*", SearchOption.AllDirectories).Single());
+        var host = await NewUnusedHostAsync();
+
+        await host.ExpectAsync(0, "alone", RestoreOn(host));
+
+        await host.AwaitAsync(0, "is complete", "backup");
+        Assert.Equal(lost, await host.SqlAsync("SELECT missing FROM pgraft.backup_plan"));
+    }
+
+    [Fact]
     public async Task A_quiet_database_is_restored_to_a_time_after_its_last_commit()
     {
         var site = await StartWithBackupAsync();

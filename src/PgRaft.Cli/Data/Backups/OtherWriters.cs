@@ -17,6 +17,13 @@ internal sealed record FirstWrite(string Generation, uint Timeline, DateTimeOffs
 
     public string Text => $"{Generation} {Timeline} {At.ToUnixTimeSeconds()} {Place}";
 
+    /// <summary>Returns null unless this generation has recorded its own.</summary>
+    public static FirstWrite? Read(Session local) =>
+        Parse(Records.Of(local)?.Find(Record)?.Value) is { } first
+        && first.Generation == GenerationId.Ask(local)?.Text
+            ? first
+            : null;
+
     public static FirstWrite? Parse(string? text) =>
         text?.Split(' ', 4) is [var generation, var number, var time, var place]
         && uint.TryParse(number, out uint timeline) && uint.TryParse(time, out uint seconds)
@@ -192,8 +199,8 @@ internal sealed record OtherWriters(
         }
 
         string place = BackupPlan.Require(server, local).Place.Name;
-        var first = FirstWrite.Parse(records.Find(FirstWrite.Record)?.Value);
-        if (first is null || (first.Generation, first.Place) != (generation.Text, place))
+        var first = FirstWrite.Read(local);
+        if (first is null || first.Place != place)
         {
             first = new(generation.Text, own.Timeline, own.Written, place);
             records.Set(FirstWrite.Record, null, first.Text);
