@@ -109,9 +109,8 @@ public sealed class BackupChangeTests : BackupTest
         await ArchiveAsync(site);
     }
 
-    private static async Task<string> RowsOfCopyAsync(Site copy) => (await Command.RunAsync(
-        $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", copy.Data, "-U", TestRun.SuperUser, "-d",
-        "postgres", "-c", "TABLE t")).Trim();
+    private static Task<string> RowsOfCopyAsync(Site copy) =>
+        Moments.ReadCopyAsync(copy, "TABLE t");
 
     private static string[] FilesIn(string repo, string pattern) =>
         Directory.GetFiles($"{repo}/archive", pattern, SearchOption.AllDirectories);
