@@ -34,6 +34,9 @@ public sealed class StateImage
     /// </summary>
     public int DataVersion => Applied.DataVersion;
 
+    /// <summary>The history of the managed database, if there is one.</summary>
+    public IReadOnlyList<FailoverEvent> Events => Applied.Failover?.Events ?? [];
+
     internal AppliedState Applied { get; }
 
     /// <summary>Never changed.</summary>

@@ -91,6 +91,36 @@ public sealed class HistoryTests : BackupTest
     }
 
     [Fact]
+    public async Task The_time_of_a_commit_that_a_forced_failover_has_lost_is_refused()
+    {
+        var (sites, _) = await StartAsync(3, "archive_mode = on\n");
+        await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await sites[0].ExpectAsync(0, "", "pause", "10m");
+        await AwaitRestorableAsync(sites[0]);
+        await InsertAsync(sites[0], 2);
+        string senders = await sites[0].SqlAsync(
+            "SELECT string_agg(pid::text, ' ') FROM pg_stat_replication");
+        await Command.RunAsync("sh", "-c", $"kill -STOP {senders}");
+        await sites[0].SqlAsync("SET synchronous_commit = local; INSERT INTO t VALUES (3)");
+        string time = await sites[0].SqlAsync("SELECT now()");
+        await sites[0].CrashAsync();
+
+        await sites[1].AwaitAsync(0, "is the primary", "failover", "--accept-loss");
+        var primary = sites[await sites[1].SqlAsync("SELECT pg_is_in_recovery()") == "f" ? 1 : 2];
+        await InsertAsync(primary, 4);
+        await primary.AwaitAsync(0, "is complete", "backup");
+
+        Assert.Equal("1 2 4", await RowsAsync(primary));
+        var host = await NewHostAsync();
+        await host.ExpectAsync(3, "has a gap", "restore", "--copy", "--repo", Repo, "--to", time);
+        Assert.Equal(
+            Directory.GetFiles($"{TestRun.Top}/tests/PgRaft.Cli.Tests/golden/backup", "*.forced")
+                .Select(Path.GetFileName),
+            Directory.GetFiles(Repo, "*.forced", SearchOption.AllDirectories)
+                .Select(Path.GetFileName));
+    }
+
+    [Fact]
     public async Task A_quiet_database_is_restored_to_a_time_after_its_last_commit()
     {
         var site = await StartWithBackupAsync();
@@ -161,6 +191,11 @@ public sealed class HistoryTests : BackupTest
         }
     }
 
+    private static Task<string> AwaitRestorableAsync(Site site) => Poll.UntilAsync(
+        "the backup is old enough",
+        () => site.SqlAsync("SELECT now() > restorable_from FROM pgraft.backup_plan"),
+        answer => answer == "t");
+
     private async Task<string> PushAsync(Site site, string path, string kind)
     {
         string repo = $"{Repo} {kind}";
@@ -180,10 +215,7 @@ public sealed class HistoryTests : BackupTest
     {
         var (sites, _) = await StartAsync(1, "archive_mode = on\nautovacuum = off\n");
         await sites[0].ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
-        await Poll.UntilAsync(
-            "the backup is old enough",
-            () => sites[0].SqlAsync("SELECT now() > restorable_from FROM pgraft.backup_plan"),
-            answer => answer == "t");
+        await AwaitRestorableAsync(sites[0]);
         return sites[0];
     }
 }

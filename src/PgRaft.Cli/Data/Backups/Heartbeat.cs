@@ -64,6 +64,8 @@ internal sealed partial record Heartbeat(
             AND NOT pg_is_in_recovery()
         """;
 
+    public static string DirectoryOf(PgBackRest tool) => $"{tool.Directory}/heartbeat";
+
     /// <param name="archive">The path of a WAL archive.</param>
     /// <param name="listing">What repo-ls says of it.</param>
     public static Heartbeat[] In(string archive, JsonObject listing) =>
@@ -88,7 +90,7 @@ internal sealed partial record Heartbeat(
         }
 
         uint timeline = Wal.TimelineOf((string)row["segment"]!)!.Value;
-        string directory = $"{tool.Directory}/heartbeat";
+        string directory = DirectoryOf(tool);
         string mode = (bool?)row["is_async"] == false ? "sync" : "async";
         string path = $"{directory}/{timeline:X8}.{generation}.{mode}.alive";
         var (at, last) = ((DateTimeOffset)row["at"]!, HeartbeatContent.Parse(Files.Read(path)));
@@ -96,6 +98,7 @@ internal sealed partial record Heartbeat(
         {
             Files.Delete(directory);
             Files.CreateDirectory(directory);
+            ForcedForks.Mark(tool, server, local, timeline);
         }
 
         var content = FindQuietPosition(server.Data, timeline, row) is { } lsn

@@ -111,7 +111,8 @@ internal sealed class History
             {
                 isAsync = wal.Catalog.Heartbeats.Where(each => each.Timeline == parent)
                     .Max(each => (bool?)each.IsAsync) ?? isAsync;
-                lossless.UnionWith(isAsync ? [] : [child]);
+                bool isForced = wal.Catalog.Listing.ContainsKey(ForcedForks.NameOf(child));
+                lossless.UnionWith(isAsync || isForced ? [] : [child]);
             }
         }
 
