@@ -23,7 +23,7 @@ internal sealed record TestBucket(string Home, int Port, Process Server) : IAsyn
 
     public static async Task<TestBucket> StartAsync()
     {
-        string home = await TestRun.NewDirectoryAsync("s3");
+        string home = await TestRun.NewDirectoryAsync("bucket");
         var ports = PortOptions.ToDictionary(option => option, _ => Ports.Next());
         var server = await StartServerAsync(home, ports);
         try
