@@ -19,8 +19,12 @@ public sealed class TurnTests : ProgramTest
         await AssertTurnsAsync(first, second, third);
         await AssertWaysOutAsync(first, third, third.Join(invitation));
 
-        // A record that cannot be read excludes everything that can be excluded.
         await first.AwaitHealthyAsync();
+        var killed = Steps.Holder.OfThisProcess(new("restore --check"), 1) with { Start = "0" };
+        await first.SqlAsync($"SELECT pgraft.set_record('operation/a', NULL, '{killed.ToJson()}')");
+        Assert.DoesNotContain("--check", (await first.TryRunAsync(["status"])).Output);
+
+        // A record that cannot be read excludes everything that can be excluded.
         await first.SqlAsync("SELECT pgraft.set_record('operation/other', NULL, 'text')");
         await second.ExpectAsync(3, "is running", "rotate", "--timeout", "1ms");
         await first.ExpectAsync(0, "The server can stop", "before-stop");

@@ -35,6 +35,10 @@ internal sealed record Holder(
     [JsonIgnore]
     public string Text => $"\"{Command}\" on {(NodeId is null ? Host : $"node {NodeId}")}";
 
+    /// <summary>A rehearsal changes nothing, so one that is interrupted leaves no work.</summary>
+    [JsonIgnore]
+    public bool IsRehearsal => Command.EndsWith(" --check", StringComparison.Ordinal);
+
     public static Holder OfThisProcess(OperationKind kind, int? nodeId) => new(
         $"pgraft {kind.Name}", nodeId, Environment.MachineName, kind.Reserves, kind.Excludes,
         Processes.Space, Environment.ProcessId, Processes.StartOf(Environment.ProcessId));

@@ -144,7 +144,7 @@ internal sealed class Reservation(Holder holder, LocalServer server, Output outp
         foreach (var record in all.Where(record => record.Name != _name))
         {
             var other = Holder.Of(record);
-            bool isNews = other.IsRunning && other.Text != _own.Text;
+            bool isNews = other.IsRunning && !other.IsRehearsal && other.Text != _own.Text;
             bool isFreed = other.IsGone(nowMs - record.ChangedMs, _own.NodeId) && records.Delete(
                 record.Name, record.Revision, isNews ? $"{other.Text} was interrupted" : null);
             if (!isFreed && _own.WaitsFor(other))

@@ -20,16 +20,15 @@ internal static class RunningOperations
                let holder = Holder.Of(record)
                let heard = DateTimeOffset.FromUnixTimeMilliseconds(record.ChangedMs)
                let age = DateTimeOffset.UtcNow - heard
-               where age < ShownFor
+               let isGone = holder.IsGone((long)age.TotalMilliseconds, null)
+               where age < ShownFor && !(isGone && holder.IsRehearsal)
                orderby holder.Ticket
                select (JsonNode)new JsonObject
                {
                    ["command"] = holder.Command,
                    ["node_id"] = holder.NodeId,
                    ["host"] = holder.Host,
-                   ["state"] = holder.IsGone((long)age.TotalMilliseconds, null) ? "silent"
-                       : holder.IsRunning ? "running"
-                       : "waiting",
+                   ["state"] = isGone ? "silent" : holder.IsRunning ? "running" : "waiting",
                    ["heard_at"] = heard,
                },
         ];
