@@ -215,6 +215,7 @@ internal sealed class RestorePlan(
             return;
         }
 
+        output.Progress("Waiting", "up to a minute until the primary has archived its latest WAL");
         primary.Execute(
             "BEGIN READ WRITE; SELECT pg_logical_emit_message(true, 'pgraft', ''); COMMIT");
         try
