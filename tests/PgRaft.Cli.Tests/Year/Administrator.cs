@@ -136,6 +136,12 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
         {
             await FollowAsync(site, ["resume"]);
         }
+        else if ((string?)status["reason_code"] == "backups" && status["backups"] is { } backups
+            && (backups["failure"] ?? backups["verify_failure"]) is not null)
+        {
+            // It is refused while the schedule does the same.
+            await RunAsync(site, backups["failure"] is null ? ["backup", "verify"] : ["backup"]);
+        }
         else if (result.Status == 0)
         {
             return null;
