@@ -119,7 +119,18 @@ public sealed class RecoverTests : ProgramTest
         await first.AwaitAsync(0, "Node 1 is the primary", "switchover", "--to", "1");
         await first.AwaitHealthyAsync();
 
-        await second.ExpectAsync(0, "Node 2 is at 127.0.0.22", "move", "--address", "127.0.0.22");
+        // The cluster hears of the address although no primary answers.
+        await first.ExpectAsync(0, "", "pause", "10m");
+        await second.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.22"]);
+        ServerProcesses.Freeze(int.Parse(first.Pid, null));
+        var move = second.ExpectAsync(0, "2 is at 127.0.0.22", "move", "--address", "127.0.0.22");
+        await Poll.UntilAsync(
+            "the address has changed",
+            () => third.SqlAsync("SELECT address FROM pgraft.nodes WHERE node_id = 2"),
+            address => address == "127.0.0.22", TimeSpan.FromSeconds(90));
+        await Command.RunAsync("sh", "-c", $"kill -CONT {first.Pid}");
+        await move;
+        await first.ExpectAsync(0, "", "resume");
 
         await first.AwaitAsync(0, "Node 2 is the primary", "switchover", "--to", "127.0.0.22");
         await second.AwaitHealthyAsync();

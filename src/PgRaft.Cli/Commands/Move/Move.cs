@@ -149,25 +149,41 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
         }
     }
 
-    // A read replica needs no call: it has no vote, and sends its address with each report.
+    /// <summary>Any server may pass the call on, and there need be no primary: while the moved
+    /// member leads, no report reaches it, so it cannot appoint one. A read replica needs no call,
+    /// because it has no vote, and sends its address with each report.</summary>
     public void TellCluster(LocalMember moved) => Wait.For(Output, Options.StallLimit, () =>
     {
-        using var primary = Cluster.OpenPrimary();
+        // This refuses on a host that was left behind.
+        Cluster.Open().Dispose();
+        var others = Cluster.SavedServers().Where(s => s.Key != moved.NodeId).Select(s => s.Value);
+        string? problem = null;
+        return moved.IsReplica
+            || others.Append(moved.Server).Any(server => (problem = Tell(server, moved)) is null)
+            ? null
+            : problem;
+    });
+
+    private string? Tell(Endpoint server, LocalMember moved)
+    {
         try
         {
-            if (!moved.IsReplica && Admission.NodeAt(primary, moved) != moved.NodeId)
+            using var session = Cluster.Login!.Open(server, Session.Brief);
+            session.Seconds = Session.Patient;
+            if (Admission.NodeAt(session, moved) != moved.NodeId)
             {
-                primary.Value(
-                    $"{primary.Schema}.pgraft_update_node($1::integer, $2, $3::integer)",
+                session.Value(
+                    $"{session.Schema}.pgraft_update_node($1::integer, $2, $3::integer)",
                     moved.NodeId, moved.Address, moved.RaftPort);
             }
 
-            return null;
+            // A member without a leader may know only an earlier address.
+            return session.ReadHealth().Quorum == true ? null : "the cluster has no majority";
         }
-        catch (CommandException e) when (e.Code is ExitCode.Refused or ExitCode.Failed)
+        catch (CommandException e)
         {
             // This server's worker may not listen yet, so the call is tried again.
             return e.Message;
         }
-    });
+    }
 }
