@@ -153,6 +153,14 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
     private async Task FollowAsync(Site site, string[] command)
     {
         var result = await RunAsync(site, command);
+
+        // The server has become the primary since the command was interrupted.
+        if (result.Output.Contains("Run \"pgraft switchover\" first"))
+        {
+            await RunAsync(site, ["switchover"]);
+            return;
+        }
+
         Assert.False(
             (ExitCode)result.Status is ExitCode.Refused or ExitCode.Usage,
             $"The advice \"{command[0]}\" is refused: {result.Output}");
