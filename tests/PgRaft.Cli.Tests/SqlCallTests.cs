@@ -30,7 +30,7 @@ public sealed class SqlCallTests : ProgramTest
 
         // That one has no exact type, and the next test is about it.
         Assert.Equal(["pgraft_node($1)"], inexact.Select(call => call.Value));
-        Assert.True(calls.Length > 30);
+        Assert.True(calls.Length >= 30);
     }
 
     [Fact]

@@ -60,7 +60,7 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
             ORDER BY role <> 'unknown', node_id
             """)))
         {
-            primary.Value($"{primary.Schema}.pgraft_remove_node($1::integer)", row!["node_id"]);
+            Sparing.Remove(primary, (int)row!["node_id"]!, output);
             output.Step("Removed", $"node {row["node_id"]}");
         }
     }
