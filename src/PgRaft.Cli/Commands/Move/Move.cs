@@ -157,11 +157,11 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
         // This refuses on a host that was left behind.
         Cluster.Open().Dispose();
         var others = Cluster.SavedServers().Where(s => s.Key != moved.NodeId).Select(s => s.Value);
-        string? problem = null;
-        return moved.IsReplica
-            || others.Append(moved.Server).Any(server => (problem = Tell(server, moved)) is null)
+        Endpoint[] servers = moved.IsReplica ? [] : [.. others, moved.Server];
+        string?[] problems = [.. servers.Select(s => Tell(s, moved)).TakeWhile(p => p is not null)];
+        return servers is [] || problems.Length < servers.Length
             ? null
-            : problem;
+            : string.Join("; ", problems.Distinct());
     });
 
     private string? Tell(Endpoint server, LocalMember moved)
@@ -180,7 +180,7 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
             // A member without a leader may know only an earlier address.
             return session.ReadHealth().Quorum == true ? null : "the cluster has no majority";
         }
-        catch (CommandException e)
+        catch (CommandException e) when (e.Code != ExitCode.Usage)
         {
             // This server's worker may not listen yet, so the call is tried again.
             return e.Message;
