@@ -14,30 +14,47 @@ internal static class ForcedForks
 {
     public static string NameOf(uint timeline) => $"{timeline:X8}.forced";
 
-    /// <summary>It comes before a timeline's first heartbeat, until which the fork is a gap anyway.
+    /// <summary>It comes before each heartbeat, until all repositories have taken the marks.
     /// Earlier forks are marked too, because their primary may not have come so far.</summary>
     public static void Mark(PgBackRest tool, LocalServer server, Session local, uint timeline)
     {
-        if (FirstWrite.Read(local) is not { } first || timeline <= first.Timeline)
+        // A new timeline empties this directory.
+        string directory = Heartbeat.DirectoryOf(tool), done = $"{directory}/forks.marked";
+        if (Files.Exists(done) || FirstWrite.Read(local) is not { } first
+            || timeline <= first.Timeline)
         {
             return;
         }
 
-        var files = new ClusterFiles(Heartbeat.DirectoryOf(tool));
+        var files = new ClusterFiles(directory);
         try
         {
             files.Write(local);
             var forks = Wal.ReadHistory(server.Data, timeline);
-            foreach (uint forced in Find(SavedHistory.Read(files.State), forks, timeline, first))
+            if (Find(SavedHistory.Read(files.State), forks, timeline, first).ToList()
+                .FindAll(forced => !TryPush(tool, $"{files.Directory}/{NameOf(forced)}")) is [])
             {
-                string path = $"{files.Directory}/{NameOf(forced)}";
-                Files.WritePrivate(path, "");
-                tool.Run("archive-push", path);
+                Files.WritePrivate(done, "");
             }
         }
         finally
         {
             Files.Delete(files.Directory);
+        }
+    }
+
+    // A repository that is down must not keep the heartbeat from the other.
+    private static bool TryPush(PgBackRest tool, string path)
+    {
+        try
+        {
+            Files.WritePrivate(path, "");
+            tool.Run("archive-push", path);
+            return true;
+        }
+        catch (CommandException)
+        {
+            return false;
         }
     }
 

@@ -98,9 +98,9 @@ internal sealed partial record Heartbeat(
         {
             Files.Delete(directory);
             Files.CreateDirectory(directory);
-            ForcedForks.Mark(tool, server, local, timeline);
         }
 
+        ForcedForks.Mark(tool, server, local, timeline);
         var content = FindQuietPosition(server.Data, timeline, row) is { } lsn
             ? new HeartbeatContent(at, at, lsn)
             : new(at, last?.QuietAt, last?.QuietLsn ?? 0);
