@@ -12,7 +12,15 @@ internal sealed class Guests(Administrator person, Ledger ledger, Random random)
     public async Task JoinAsync(Site primary, Site guest, string kind)
     {
         string[] join = guest.Join(await person.CompleteAsync(primary, ["token"]));
-        await CompleteAsync(guest, [.. kind == "--pooler" ? join[..^2] : join, kind]);
+
+        // After the upgrade, a new host's unused database is of another version.
+        join = kind switch
+        {
+            "--pooler" => join[..^2],
+            "--replica" => [.. join, "--replace"],
+            _ => join,
+        };
+        await CompleteAsync(guest, [.. join, kind]);
         await StayAndLeaveAsync(primary, guest, hasRows: kind == "--replica");
     }
 
