@@ -76,7 +76,9 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
             async () =>
             {
                 List<string?> troubles = [];
-                foreach (var site in sites)
+
+                // A host whose server is down comes first, because a rotation waits for it.
+                foreach (var site in sites.OrderBy(s => File.Exists($"{s.Data}/postmaster.pid")))
                 {
                     troubles.Add(await TendAsync(site));
                 }
