@@ -21,6 +21,8 @@ internal sealed class Moments(Site host, string[] repo, Ledger ledger, Action<st
 
     public async Task RestoreAsync(int count, DateTimeOffset end, Random random)
     {
+        // A restore may wait a minute for pgBackRest's asynchronous process (backup-speed.md).
+        host.Deadline = TimeSpan.FromMinutes(2);
         tell(await host.ExpectAsync(0, "GENERATION", ["backup", "list", .. repo]));
         var listed = (await host.JsonAsync(["backup", "list", .. repo]))["restorable"]!.AsArray();
         Assert.Contains(listed, range => Has(range!, end));
