@@ -123,7 +123,8 @@ public sealed class RecoverTests : ProgramTest
         await first.ExpectAsync(0, "", "pause", "10m");
         await second.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.22"]);
         ServerProcesses.Freeze(int.Parse(first.Pid, null));
-        var move = second.ExpectAsync(0, "2 is at 127.0.0.22", "move", "--address", "127.0.0.22");
+        var move =
+            second.ExpectAsync(0, "Node 2 is at 127.0.0.22", "move", "--address", "127.0.0.22");
         await Poll.UntilAsync(
             "the address has changed",
             () => third.SqlAsync("SELECT address FROM pgraft.nodes WHERE node_id = 2"),
