@@ -72,3 +72,24 @@ mirror_options()
 {
     apt-config dump | grep -E '^Acquire::(Check-|[a-z]+::(Proxy|Verify|Ca))' || :
 }
+
+# directory, arguments of apt-get...: as on a Debian without any package, from this machine's mirror.
+apt_of_other_debian()
+{
+    apt-get -q -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=/nonexistent \
+        -o Dir::State::Lists="$1/lists" -o Dir::State::Status=/dev/null -o Dir::Cache="$1" \
+        -o APT::Sandbox::User=root -o Debug::NoLocking=true "${@:2}" >&2
+}
+
+# directory, suite...: gets their lists of packages for apt_of_other_debian.
+list_other_debian()
+{
+    local mirror suite
+    # shellcheck disable=SC2016
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n 1p)
+    mkdir -p "$1"/{lists,archives}/partial || return
+    for suite in "${@:2}"; do
+        printf 'deb %s %s main\n' "$mirror" "$suite"
+    done >"$1/sources.list"
+    apt_of_other_debian "$1" update
+}

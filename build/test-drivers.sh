@@ -33,23 +33,11 @@ fetch_node_frameworks()
     fetch_from_npm "$TOOLS/frameworks" "${NODE_FRAMEWORKS[@]}"
 }
 
-# directory, arguments of apt-get...: as on a Debian without any package, from this machine's mirror.
-apt_of_other_debian()
-{
-    apt-get -q -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=/nonexistent \
-        -o Dir::State::Lists="$1/lists" -o Dir::State::Status=/dev/null -o Dir::Cache="$1" \
-        -o APT::Sandbox::User=root -o Debug::NoLocking=true "${@:2}" >&2
-}
-
 # directory, release, package...: gets those packages and all that they need, the C library too.
 unpack_other_debian()
 {
-    local work=$1/apt mirror
-    # shellcheck disable=SC2016
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | sed -n 1p)
-    mkdir -p "$work"/{lists,archives}/partial &&
-        printf 'deb %s %s main\n' "$mirror" "$2" >"$work/sources.list" &&
-        apt_of_other_debian "$work" update &&
+    local work=$1/apt
+    list_other_debian "$work" "$2" &&
         apt_of_other_debian "$work" install -y --download-only --no-install-recommends "${@:3}" &&
         printf '%s\0' "$work"/archives/*.deb | xargs -0 -I{} dpkg-deb -x {} "$1" &&
         rm -r -- "$work"
