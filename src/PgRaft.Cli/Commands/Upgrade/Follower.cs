@@ -169,7 +169,7 @@ internal sealed partial class Follower(Journal journal, SetupOptions options, Ou
         {
             WayBack.RequireRetired(journal, UpgradeTask.FollowBack, options, output);
             return plan.Task == UpgradeTask.FollowBack ? journal
-                : WayBack.BeginToFollow(journal, options, output);
+                : WayBack.BeginToFollow(journal, cluster, options, output);
         }
 
         RequireSame(journal, UpgradeTask.Follow);

@@ -85,10 +85,19 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
 
     /// <summary>Begins the way back on a host that has the new version, after another host has
     /// taken the cluster back.</summary>
-    public static Journal BeginToFollow(Journal done, SetupOptions options, Output output)
+    public static Journal BeginToFollow(
+        Journal done, Enrollment cluster, SetupOptions options, Output output)
     {
         var upgraded = done.Progress.Upgrade!.New;
-        Follower.RequireLeftBehind(upgraded.Server, done.Membership, output);
+
+        // The way back may have stopped the source of the former primary's rewind. That server then
+        // tries to get a copy for ever, and cannot be asked.
+        if (cluster.SystemId != done.Membership.SystemId
+            || !Files.Exists($"{upgraded.Server.RaftDirectory}/rejoin"))
+        {
+            Follower.RequireLeftBehind(upgraded.Server, done.Membership, output);
+        }
+
         var draft = Draft(done, upgraded.Server, UpgradeTask.FollowBack);
         var back = new WayBack(draft, options, output);
         back.NewControl.RequireRights();
