@@ -31,7 +31,6 @@ internal sealed class PlanChange
 {
     private readonly BackupWish _wish;
     private readonly RepositoryPlace? _place;
-    private readonly RepositoryPlace? _second;
     private readonly string? _every;
     private readonly string? _verifyEvery;
     private readonly bool? _isTuned;
@@ -75,12 +74,14 @@ internal sealed class PlanChange
                 file = OptionsFile.Read(wish.SecondOptionsFile);
             }
 
-            _second = RepositoryPlace.Parse(
+            Second = RepositoryPlace.Parse(
                 wish.SecondRepo, file with { IsOfSecond = true }, isForWriting: true, output);
         }
     }
 
     public int? KeepDays { get; }
+
+    public RepositoryPlace? Second { get; }
 
     public bool IsEmpty => _wish == new BackupWish(Repo: null);
 
@@ -107,7 +108,7 @@ internal sealed class PlanChange
             Place = Known(_place, _wish.OptionsFile, before.Second) ?? before.Place,
             Second = _wish.SecondRepo is null
                 ? before.Second
-                : Known(_second, _wish.SecondOptionsFile, before.Place),
+                : Known(Second, _wish.SecondOptionsFile, before.Place),
             Program = program,
             Schedule = schedule,
             Every = schedule is null
@@ -118,7 +119,7 @@ internal sealed class PlanChange
 
             // Only asynchronous archiving continues into one repository while the other is down.
             IsTuned = _isTuned
-                ?? (before.IsTuned || (_second is not null && before.Second is null)),
+                ?? (before.IsTuned || (Second is not null && before.Second is null)),
         };
         if (plan.Place.IsAt(plan.Second))
         {

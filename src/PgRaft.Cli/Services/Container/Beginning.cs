@@ -28,17 +28,33 @@ internal sealed class Beginning(RestoreWish? restore, BackupWish? backups)
             "Give separate or take-over."),
     };
 
-    /// <summary>Refuses if the place for the backups has a database that is not being restored.
+    /// <summary>Returns the places for backups that must have no database yet. If the first one is
+    /// restored, the second has that same database.</summary>
+    public RepositoryPlace[] FindNewPlaces()
+    {
+        if (_target is null || _target.IsAt(_source))
+        {
+            return [];
+        }
+
+        var places = new BackupWish(
+            backups!.Repo, backups.OptionsFile, SecondRepo: backups.SecondRepo,
+            SecondOptionsFile: backups.SecondOptionsFile);
+        var second = places.SecondRepo is null ? null : new PlanChange(places, output: null).Second;
+        return second is null || second.IsAt(_source) ? [_target] : [_target, second];
+    }
+
+    /// <summary>Refuses if a place for the backups has a database that is not being restored.
     /// </summary>
     public void RequireNoOtherBackups()
     {
-        if (_target is not null && !_target.IsAt(_source) && HasDatabase(_target))
+        if (Array.Find(FindNewPlaces(), HasDatabase) is { } taken)
         {
             throw new CommandException(
                 ExitCode.Refused,
-                $"{_target.Name} has the backups of a database, so no other one begins here",
+                $"{taken.Name} has the backups of a database, so no other one begins here",
                 "To get that database back, name this place in restore.repo too. For a new one, "
-                    + "give backups.repo another place, or empty this one.");
+                    + "give the backups another place, or empty this one.");
         }
     }
 
@@ -53,7 +69,7 @@ internal sealed class Beginning(RestoreWish? restore, BackupWish? backups)
         {
             throw new CommandException(
                 e.Code, $"{place.Name} cannot be read, and may have the backups of a database",
-                "No cluster begins until it can be read. Correct backups.repo or its options.",
+                "No cluster begins until it can be read. Correct that place or its options.",
                 e.Message);
         }
     }
