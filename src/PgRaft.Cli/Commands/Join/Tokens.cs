@@ -11,6 +11,12 @@ internal sealed class Tokens(ClusterAccess cluster, Output output)
 {
     public static readonly TimeSpan UsualTime = TimeSpan.FromHours(1);
 
+    /// <summary>Containers that share a secret find a cluster that has begun again without a token.
+    /// </summary>
+    public static bool AreFollowersContainers =>
+        Environment.GetEnvironmentVariable("PGRAFT_SECRET") is [_, ..]
+        || Environment.GetEnvironmentVariable("PGRAFT_SECRET_FILE") is [_, ..];
+
     public ExitCode Print(TimeSpan validFor, string verb = "join") =>
         Print(validFor, verb, result: [], options: "");
 
@@ -66,9 +72,15 @@ internal sealed class Tokens(ClusterAccess cluster, Output output)
         string command =
             $"pgraft {verb} {(host[0] == '[' ? $"'{host}'" : host)} --token {token}{options}";
         string hosts = verb == Rotate.Verb ? "witness's" : "other";
-        output.Step("Token", $"valid until {TextTable.Time(expires)}. On each {hosts} host, run:");
         (result["host"], result["token"]) = (host, $"{token}");
         (result["expires"], result["command"]) = (expires, command);
+        if (AreFollowersContainers && (verb == UpgradeOperation.Verb || options != ""))
+        {
+            output.Result(result, "The other containers follow by themselves.");
+            return ExitCode.Done;
+        }
+
+        output.Step("Token", $"valid until {TextTable.Time(expires)}. On each {hosts} host, run:");
         output.Result(result, command);
         return ExitCode.Done;
     }

@@ -99,11 +99,15 @@ internal sealed class Recover(ClusterAccess cluster, Output output)
         steps.Add(new("Promoting", () => Promote(others, options)));
         Runner.Complete(output, [.. steps]);
         output.Step("Cluster", $"{membership.Cluster} runs with this server alone");
-        output.Step(
-            "Next",
-            "the command below copies the database, and keeps the host's old data. To fetch only "
-                + "what differs, and discard the commits that only that host has, write --rewind "
-                + "instead of --replace");
+        if (!Tokens.AreFollowersContainers)
+        {
+            output.Step(
+                "Next",
+                "the command below copies the database, and keeps the host's old data. To fetch "
+                    + "only what differs, and discard the commits that only that host has, write "
+                    + "--rewind instead of --replace");
+        }
+
         return new Tokens(cluster, output).PrintForOldHosts(own);
     }
 
