@@ -2,7 +2,7 @@
 
 # "make image" builds it. Push it to a registry that your nodes reach.
 # Give a new database the newest PostgreSQL, as in pgraft:1.4-pg18. This default stays at 15, because releases
-# that rely on it cannot change their major release.
+# that rely on it need that major release for their data.
 image: pgraft:1.4-pg15
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []

@@ -138,6 +138,38 @@ public sealed class ContainerInputTests
         Decide(Contents.Member, new("db0", [new(1, "db0", false)]) { IsOwnDatabase = false }).Deed);
 
     [Fact]
+    public void A_member_follows_its_database_into_another_major_version() => Assert.Equal(
+        Deed.Follow,
+        Decide(Contents.Member, new("db0", []) { IsOwnDatabase = false, IsSuccessor = true }).Deed);
+
+    [Fact]
+    public void A_member_that_an_unfinished_upgrade_has_removed_keeps_its_data()
+    {
+        var facts = new Facts("db1", Three, Contents.Member)
+        {
+            Own = new(2, "db1", false),
+            Cluster = new("db0", [new(1, "db0", false)]),
+            Latest = [new("db0", null, Three.Digest) { IsUpgrading = true }],
+        };
+        Assert.Equal(Deed.Serve, Decision.Of(facts).Deed);
+        Assert.Equal(Deed.JoinAgain, Decision.Of(facts with { Latest = [] }).Deed);
+    }
+
+    [Theory]
+    [InlineData(null, "/b", "/a /b")]
+    [InlineData(null, "none", "/a")]
+    [InlineData("/a", "/b", "")]
+    [InlineData("/b", "/b", "/a")]
+    [InlineData("/c", "/b", "/a /b")]
+    public void A_new_cluster_looks_for_another_database_in_both_repositories(
+        string? restored, string second, string places)
+    {
+        var beginning = new Beginning(
+            restored is null ? null : new(restored), new("/a", SecondRepo: second));
+        Assert.Equal(places, string.Join(' ', beginning.FindNewPlaces().Select(p => p.Name)));
+    }
+
+    [Fact]
     public void A_former_self_that_is_still_heard_is_not_removed() =>
         Assert.Equal(Deed.Wait, Decide(Contents.Empty, new("db0", [new(2, "db1", false)])).Deed);
 

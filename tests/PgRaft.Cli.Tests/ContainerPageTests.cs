@@ -16,6 +16,7 @@ public sealed class ContainerPageTests
     [Theory]
     [InlineData("containers.md")]
     [InlineData("kubernetes.md")]
+    [InlineData("kubernetes-upgrade.md")]
     public void The_steps_run_each_block_of_the_page_and_no_other(string page) => Assert.Equal(
         new DocPage($"docs/operate/{page}").Blocks.Select(block => block.Kind)
             .Where(label => label != "json").Order(),

@@ -41,3 +41,31 @@ make_base()
         -c 'ENV LANG=C.UTF-8' -c "ENV PG_MAJOR=$MAJOR" -c 'ENV PGDATA=/var/lib/postgresql/data' \
         -c 'VOLUME /var/lib/postgresql/data' -c 'STOPSIGNAL SIGINT' - "$1" >/dev/null
 }
+
+# The official image can install other major releases and extensions from PostgreSQL's apt repository.  In
+# its place the stand-in gets a directory of packages.  Takes a further release of Debian, and the packages.
+add_repository()
+{
+    local root=$CACHE/$CODENAME
+    local -a apt=(apt-get -qq -o "Dir::State::status=$root/var/lib/dpkg/status" -o "Dir::State::lists=$WORK/lists"
+        -o "Dir::Etc::sourcelist=$WORK/sources.list" -o Dir::Etc::sourceparts=- -o "Dir::Cache=$WORK/lists"
+        -o "Dir::Cache::archives=$root/srv/packages" -o APT::Sandbox::User=root)
+    [ ! -s "$root/etc/apt/sources.list" ] || return 0
+    mkdir -p "$WORK/lists/partial" "$root/srv/packages/partial"
+    { image_sources && CODENAME=$1 image_sources; } >"$WORK/sources.list"
+    "${apt[@]}" update
+    "${apt[@]}" install --download-only --no-install-recommends "${@:2}"
+    (cd "$root/srv/packages" && dpkg-scanpackages . >Packages)
+    echo 'deb [trusted=yes] file:/srv/packages ./' >"$root/etc/apt/sources.list"
+}
+
+# Takes the image's name and its entry point.  It ends the step if the previous release is not built.
+build_previous_image()
+{
+    local context=$WORK/previous-image
+    [ -n "${PREVIOUS_STAGE:-}" ] || { say 'the previous release is not built for this PostgreSQL' && exit "$SKIPPED"; }
+    mkdir -p "$context/files"
+    (cd "$PREVIOUS_STAGE" && find . -type f -name 'pgraft*' -exec cp --parents -t "$context/files" {} +)
+    printf '%s\n' "FROM $BASE" 'COPY files/ /' "ENTRYPOINT $2" 'CMD ["postgres"]' >"$context/Dockerfile"
+    podman build --tag "$1" "$context"
+}

@@ -4,6 +4,7 @@
 # Writes pgBackRest's options for that bucket to s3.conf.
 start_bucket()
 {
+    [ ! -e "$WORK/s3.conf" ] || return 0
     mkdir "$WORK/s3"
     echo '{"identities": [{"name": "pgraft", "actions": ["Admin", "Read", "Write", "List"],
         "credentials": [{"accessKey": "pgraft", "secretKey": "secret"}]}]}' >"$WORK/s3.json"

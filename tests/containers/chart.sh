@@ -2,13 +2,17 @@
 # The life of one release of the chart, in a namespace with the Pod Security level "restricted".
 # Sourced by run.sh.
 
-readonly KUBERNETES_STEPS=(kept_secret previous_chart long_names no_values further_values refused_value
-    renewed_certificate larger_volumes one_member install wrong_values eviction deleted_primary killed_primary
-    cut_off_primary silent_name_server all_pods_deleted lost_volumes scaling settings new_image lost_majority
-    new_secret witness_and_replica lone_first_member backups bucket staging restore short_names pages)
+readonly KUBERNETES_STEPS=(kept_secret previous_chart long_names previous_pods both_majors cut_upgrade major_upgrade
+    way_back resumed_upgrade new_major_alone extension no_values further_values refused_value renewed_certificate
+    larger_volumes one_member install wrong_values eviction deleted_primary killed_primary cut_off_primary
+    silent_name_server all_pods_deleted lost_volumes scaling settings new_image lost_majority new_secret
+    witness_and_replica lone_first_member backups bucket staging back_in_time restore short_names pages)
 readonly PUSHED_IMAGE=registry.example.com/pgraft:1.4-pg18
-readonly CHART=$PGRAFT_ROOT/docker/chart
 readonly SET=db-pgraft
+
+# The steps and the pages use a copy of the chart, whose default is a user that the image does not know.
+readonly CHART=docker/chart
+readonly STRANGER=1000770000
 
 show_kubernetes()
 {
@@ -46,6 +50,12 @@ secret_of()
     kubectl get secret "$SET" -o jsonpath="{.data.$1}" | base64 -d
 }
 
+write_uri()
+{
+    printf 'host=%s user=app password=%s connect_timeout=5\n' "$SET.default.svc.cluster.local" "$(secret_of app-password)" \
+        >"$WORK/uri"
+}
+
 are_all_ready()
 {
     kubectl get statefulsets -o jsonpath='{range .items[*]}{.spec.replicas} {.status.replicas} {.status.readyReplicas}{"\n"}{end}' |
@@ -76,7 +86,7 @@ uninstall()
 step_no_values()
 {
     local began=$SECONDS connect
-    helm install db "$CHART" >"$WORK/notes"
+    helm install db "$PGRAFT_ROOT/$CHART" >"$WORK/notes"
     await_healthy 3
     echo "figure: healthy after $((SECONDS - began)) s, load average $(cut -d' ' -f1 /proc/loadavg)"
     require_at_most 'the installation' $((SECONDS - began)) 60
@@ -100,8 +110,8 @@ step_install()
     run_block kubernetes.md superuser
     answers a sql 0 'SELECT string_agg(DISTINCT zone, chr(44)) FROM pgraft.cluster'
     prints 'pgraft_database_is_primary 1' curl --silent "http://$(address_of "$(primary_pod)"):9100/metrics"
-    printf 'host=%s user=app password=%s connect_timeout=5\n' "$SET.default.svc.cluster.local" "$(secret_of app-password)" \
-        >"$WORK/uri"
+    prints "cannot find name for user ID $STRANGER" kubectl exec "$SET-0" -- whoami
+    write_uri
     await 60 answers t app -c 'SELECT pg_is_in_recovery()' -d "$(cat "$WORK/uri") host=$SET-read.default.svc.cluster.local"
 
     # All later steps log in with the password from before this upgrade.
@@ -379,26 +389,32 @@ step_bucket()
     run_block kubernetes.md backup-list
 }
 
-# -I closes the ports of the present pods that their network policy closes to other pods, and -D opens them again.
-# The node's network plugin enforces no policy.
-enforce_policy()
+# Prints those of the first member's ports that a pod of another release reaches.
+ports_open_to_staging()
 {
-    local pods ports
-    pods=$(kubectl get pods -l pgraft/group -o jsonpath='{.items[*].status.podIP}' | tr ' ' ,)
-    ports=$(kubectl get networkpolicy "$SET" -o jsonpath='{.spec.ingress[*].ports[*].port}' | tr ' ' ,)
-    iptables "$1" FORWARD -d "$pods" -p tcp --syn -m multiport ! --dports "$ports" -j DROP
-    iptables "$1" FORWARD -s "$pods" -j ACCEPT
+    # shellcheck disable=SC2016
+    kubectl exec -n staging "$SET-0" -- bash -c 'for port in 5432 7001 7080 9100; do
+        ! timeout 3 bash -c ": </dev/tcp/$0/$port" || echo "$port"; done' "$(address_of "$SET-0")" | xargs
 }
 
 # The next step shows that production's backups have nothing of the copy.
 step_staging()
 {
-    enforce_policy -I
     run_block kubernetes.md staging
     prints 'from the backup' kubectl exec -n staging "$SET-0" -- psql -X -U app -c 'DELETE FROM saved RETURNING *'
+    answers '5432 9100' ports_open_to_staging
     kubectl delete namespace staging
-    enforce_policy -D
     kubectl exec "$(primary_pod)" -- pgraft backup
+}
+
+step_back_in_time()
+{
+    local before
+    before=$(app -c 'SELECT now()')
+    app -c 'DROP TABLE saved'
+    prints 'The other containers follow by themselves' kubectl exec "$(primary_pod)" -- pgraft restore --to "$before"
+    await_healthy 3
+    await 60 answers 'from the backup' app -c 'TABLE saved'
 }
 
 step_restore()

@@ -199,16 +199,6 @@ step_root_volume()
     podman rm --force --time 0 solo
 }
 
-# The previous release, started by the script of release 1.2, whose variables must keep working.
-build_previous_image()
-{
-    mkdir -p previous/files
-    (cd "$PREVIOUS_STAGE" && find . -type f -name 'pgraft*' -exec cp --parents -t "$WORK/previous/files" {} +)
-    git -C "$PGRAFT_ROOT" show 79093c76:docker/entrypoint.sh | install /dev/stdin previous/files/entrypoint.sh
-    printf '%s\n' "FROM $BASE" 'COPY files/ /' 'ENTRYPOINT ["/entrypoint.sh"]' 'CMD ["postgres"]' >previous/Dockerfile
-    BUILDAH_ISOLATION=chroot podman build --tag pgraft:previous previous
-}
-
 # The container, and its image.  The rest is as in the compose file of release 1.2.
 run_as_before()
 {
@@ -223,11 +213,12 @@ await_three()
         -c "SELECT state || ' ' || (SELECT count(*) FROM pgraft.cluster) FROM pgraft.database"
 }
 
+# The script of release 1.2 starts it, because its variables must keep working.
 step_previous_release()
 {
     local name
-    [ -n "${PREVIOUS_STAGE:-}" ] || { say 'the previous release is not built for this PostgreSQL' && exit "$SKIPPED"; }
-    build_previous_image
+    git -C "$PGRAFT_ROOT" show 79093c76:docker/entrypoint.sh | install -D /dev/stdin previous-image/files/entrypoint.sh
+    build_previous_image pgraft:previous '["/entrypoint.sh"]'
     for name in old1 old2 old3; do
         run_as_before "$name" pgraft:previous
     done

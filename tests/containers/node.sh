@@ -95,7 +95,7 @@ use_node()
 {
     unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
     export PATH=$WORK/bin:$CACHE/tools/bin:$PATH HOME=$WORK KUBECONFIG=$WORK/kubeconfig DOCKER_HOST=unix:///run/podman.sock
-    export CONTAINERS_CONF=$WORK/containers.conf CONTAINERS_STORAGE_CONF=$WORK/storage.conf
+    export CONTAINERS_CONF=$WORK/containers.conf CONTAINERS_STORAGE_CONF=$WORK/storage.conf BUILDAH_ISOLATION=chroot
 }
 
 start_daemon()
@@ -155,10 +155,15 @@ END
         "$NODE" "$KUBECONFIG" >Corefile
 }
 
+# Gives Kubernetes these images of podman, as if it had pulled them.
 load_images()
 {
+    podman save --multi-image-archive "$@" | ctr -n k8s.io images import - >/dev/null
+}
+
+make_pause_image()
+{
     tar -C /usr/bin -c catatonit | podman import --quiet -c 'ENTRYPOINT ["/catatonit", "-P"]' - localhost/pause:1 >/dev/null
-    podman save --multi-image-archive localhost/pause:1 "$IMAGE" | ctr -n k8s.io images import - >/dev/null
 }
 
 # Of the kind "local", because fsGroup is not applied to a hostPath.  The last is for several pods.
@@ -168,9 +173,9 @@ volumes()
     printf -- '---\n%s\n' "{apiVersion: storage.k8s.io/v1, kind: StorageClass, provisioner: kubernetes.io/no-provisioner,
         metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: 'true'}},
         allowVolumeExpansion: true, volumeBindingMode: WaitForFirstConsumer}"
-    for i in {1..40}; do
+    for i in {1..80}; do
         mkdir -p "$WORK/volumes/$i"
-        mode=$([ "$i" -lt 40 ] && echo Once || echo Many)
+        mode=$([ "$i" -lt 80 ] && echo Once || echo Many)
         printf -- '---\n%s\n' "{apiVersion: v1, kind: PersistentVolume, metadata: {name: v$i}, spec: {storageClassName: local,
             capacity: {storage: 10Gi}, accessModes: [ReadWrite$mode], local: {path: $WORK/volumes/$i}, nodeAffinity: {required:
             {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}]}}}}"
@@ -193,7 +198,8 @@ start_kubernetes()
         --service-account-issuer https://kubernetes.default.svc --kubelet-preferred-address-types Hostname \
         --feature-gates PodTopologyLabelsAdmission=true
     await 120 ctr version
-    load_images
+    make_pause_image
+    load_images localhost/pause:1 "$IMAGE"
     await 120 kubectl get --raw /readyz
     start_daemon kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --root-ca-file crt \
         --service-account-private-key-file key --flex-volume-plugin-dir plugins
@@ -203,6 +209,7 @@ start_kubernetes()
     start_daemon kube-proxy --kubeconfig kubeconfig --cluster-cidr 10.244.0.0/24 --conntrack-max-per-core 0 \
         --oom-score-adj 0 --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0
     start_daemon coredns -conf Corefile
+    start_daemon enforce_policies
     volumes | kubectl create -f - >/dev/null
     await 120 kubectl get serviceaccount default
     await 120 kubectl wait --for condition=Ready node/node

@@ -1,9 +1,10 @@
 # shellcheck shell=bash disable=SC2154
-# Runs the command blocks of containers.md and kubernetes.md, and compares what they print with what
+# Runs the command blocks of the pages on containers, and compares what they print with what
 # the page shows.  A block's name follows its "```sh", and ContainerPageTests fails for a block that no
 # step runs.  Sourced by run.sh.
 
 # The page, the block's name, and "sh" for its commands or "text" for the output that follows it.
+# PAGE_EDIT may have a script for sed, which adapts the block.
 read_block()
 {
     awk -v own="\`\`\`sh $2" -v part="$3" '
@@ -12,7 +13,7 @@ read_block()
             previous = $0
             next
         }
-        inside && is_wanted' "$PGRAFT_ROOT/docs/operate/$1"
+        inside && is_wanted' "$PGRAFT_ROOT/docs/operate/$1" | sed "${PAGE_EDIT:-}"
 }
 
 # Times, amounts and the widths of columns differ from run to run.

@@ -11,6 +11,7 @@
 WORK=$(mktemp -d)
 trap 'rm -r -- "$WORK"' EXIT
 cd "$WORK" || exit
+cp -R "$PGRAFT_ROOT/docker" .
 export KUBECONFIG=$WORK/none
 
 readonly ALL_KINDS=existingSecret=own,witness.enabled=true,readReplicas=1

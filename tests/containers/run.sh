@@ -9,11 +9,12 @@
 #   STEPS="install settings"  runs only these steps
 #   KEEP=1                    leaves the node of a failed run up until Enter is pressed
 #   PACKAGE                   a package that is built already
+#   NEXT_PACKAGE              the same for the next release of Debian and its PostgreSQL
 #   CODENAME, MAJOR           another release of Debian and its PostgreSQL; they need PACKAGE
 #   PREVIOUS_STAGE            where build/stage-previous.sh has installed the previous release
 #   OFFICIAL_SCRIPTS          see base.sh
 #   PGRAFT_CONTAINERS_CACHE   keeps the base image and the tools; default artifacts/containers
-#   PGRAFT_TIME_LIMITS=off    for a busy machine: figures are only shown
+#   PGRAFT_TIME_LIMITS=off    for a busy machine: figures are only shown, and the chart's failover waits 5 s
 #
 # Needs root, Debian, version 1 of cgroups and legacy iptables.  Kubernetes, Helm, Docker's compose and
 # SeaweedFS are taken from PATH, or else from conda-forge with micromamba.
@@ -23,6 +24,7 @@
 . "$PGRAFT_ROOT/tests/hosts/images.sh"
 . "$PGRAFT_ROOT/tests/containers/base.sh"
 . "$PGRAFT_ROOT/tests/containers/node.sh"
+. "$PGRAFT_ROOT/tests/containers/policy.sh"
 . "$PGRAFT_ROOT/tests/containers/load.sh"
 . "$PGRAFT_ROOT/tests/containers/pages.sh"
 . "$PGRAFT_ROOT/tests/containers/bucket.sh"
@@ -30,6 +32,7 @@
 . "$PGRAFT_ROOT/tests/containers/chart.sh"
 . "$PGRAFT_ROOT/tests/containers/revisions.sh"
 . "$PGRAFT_ROOT/tests/containers/values.sh"
+. "$PGRAFT_ROOT/tests/containers/upgrades.sh"
 
 CACHE=${PGRAFT_CONTAINERS_CACHE:-$PGRAFT_ROOT/artifacts/containers}
 OWN_MAJOR=$("$PG_CONFIG" --version | grep -oE '[0-9]+' | sed -n 1p)
@@ -48,7 +51,7 @@ install_missing_tools()
     local package
     local -a missing=()
     for package in mmdebstrap podman netavark aardvark-dns containerd runc containernetworking-plugins \
-        catatonit iptables conntrack iproute2 openssl procps curl; do
+        catatonit iptables conntrack iproute2 openssl procps curl jq dpkg-dev; do
         [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
     done
     if [ ${#missing[@]} -gt 0 ]; then
@@ -94,6 +97,8 @@ run_list()
     build_image
     cp -R "$PGRAFT_ROOT/docker" "$WORK/"
     rm -f "$WORK/docker/.env"
+    sed -i "s/: 999$/: $STRANGER/" "$WORK/$CHART/values.yaml"
+    [ "${PGRAFT_TIME_LIMITS:-}" != off ] || sed -i 's/^settings: {}/settings: {failover_after: 5s}/' "$WORK/$CHART/values.yaml"
     cd "$WORK"
     "start_$LIST"
     for step in ${STEPS:-${all_steps[@]}}; do
@@ -112,7 +117,7 @@ build_image()
 {
     make_base "$BASE"
     cd "$PGRAFT_ROOT"
-    BUILDAH_ISOLATION=chroot BASE=$BASE MAJOR=$MAJOR run_block containers.md image >"$WORK/build.log" ||
+    BASE=$BASE MAJOR=$MAJOR run_block containers.md image >"$WORK/build.log" ||
         die "the image was not built"
     podman tag "$(tail -n 1 "$WORK/build.log")" "$IMAGE"
 }
@@ -137,11 +142,12 @@ main()
     install_missing_tools
     WORK=$TOP_WORK make_base_root
     PACKAGE=${PACKAGE:-$(PG_SUPPORTED_VERSIONS=$MAJOR "$PGRAFT_ROOT/build/package-deb.sh")}
-    if [ -z "${PREVIOUS_STAGE:-}" ] && [[ $* == *compose* && $MAJOR == "$OWN_MAJOR" ]]; then
+    if [ -z "${PREVIOUS_STAGE:-}" ] && [ "$MAJOR" = "$OWN_MAJOR" ]; then
         "$PGRAFT_ROOT/build/stage.sh" >/dev/null
         PREVIOUS_STAGE=$("$PGRAFT_ROOT/build/stage-previous.sh")
         export PREVIOUS_STAGE=${PREVIOUS_STAGE%"$("$PG_CONFIG" --bindir)"}
     fi
+    [[ $* != *kubernetes* ]] || WORK=$TOP_WORK prepare_next_major
     : >"$TOP_WORK/results"
     for list in "$@"; do
         declare -F "start_$list" >/dev/null || die "there is no list $list, only compose and kubernetes"

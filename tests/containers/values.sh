@@ -15,7 +15,7 @@ issue_certificate()
     kubectl create secret tls db-tls --cert tls.crt --key tls.key --dry-run=client -o yaml | kubectl apply -f -
 }
 
-# The pages' examples, as a user that the image does not know.  The first SQL has a mistake at first.
+# The pages' examples.  The first SQL has a mistake at first.
 step_further_values()
 {
     local uri number
@@ -24,8 +24,7 @@ step_further_values()
     kubectl create serviceaccount db
     page_values >further.yaml
     helm install db "$CHART" -f further.yaml --set 'initSql=CREATE TABLE notes (); CREATE EXTENSION mistyped' \
-        --set "global.imageRegistry=${PUSHED_IMAGE%/*},image=${PUSHED_IMAGE#*/},pooler.count=1" \
-        --set podSecurityContext.runAsUser=1001,podSecurityContext.runAsGroup=1001,podSecurityContext.fsGroup=1001
+        --set "global.imageRegistry=${PUSHED_IMAGE%/*},image=${PUSHED_IMAGE#*/},pooler.count=1"
     await 120 prints 'extension "mistyped" is not available' kubectl logs "$SET-0"
     upgrade -f further.yaml
     for number in 0 1 2; do

@@ -32,9 +32,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- last . }}
 {{- end }}
 
-{{/* PostgreSQL's major release, if an image's tag has it in the way of "make image". */}}
-{{- define "pgraft.major" -}}
-{{ regexFind ":[^/]*$" . | regexFind "[:-]pg[0-9]+" | regexFind "[0-9]+" }}
+{{/* PostgreSQL's major releases, with spaces between them, if an image's tag has them in the way of "make image". */}}
+{{- define "pgraft.majors" -}}
+{{ regexFind ":[^/]*$" (splitList "@" . | first) | replace ":" "-" | regexFind "(-pg[0-9]+)+" | replace "-pg" " " | trim }}
 {{- end }}
 
 {{/* A list of the user's, as further items of a list in YAML. */}}

@@ -26,10 +26,10 @@
 {{- /* Only an image with which members have become ready tells the data's major release. */}}
 {{- if and (dig "status" "readyReplicas" 0 $running) $isRolledOut }}
 {{- $image := (first $running.spec.template.spec.containers).image }}
-{{- $before := include "pgraft.major" $image }}
-{{- $after := include "pgraft.major" .Values.image }}
-{{- if and $before $after (ne $before $after) }}
-{{- fail (printf "the members run PostgreSQL %s, whose data the image %s cannot open. Set image to one of that major release, such as %s." $before .Values.image $image) }}
+{{- $before := include "pgraft.majors" $image }}
+{{- $after := include "pgraft.majors" .Values.image }}
+{{- if and $before $after (not (regexMatch (replace " " "|" $before) $after)) }}
+{{- fail (printf "the members run PostgreSQL %s, whose data the image %s cannot open. Set image to one of that major release, such as %s. A major upgrade needs an image with both; see kubernetes-upgrade.md." (replace " " " or " $before) .Values.image $image) }}
 {{- end }}
 {{- end }}
 

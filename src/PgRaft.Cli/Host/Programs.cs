@@ -107,6 +107,7 @@ internal static class Programs
 
     private static void Inherit(ProcessStartInfo start)
     {
+        LentName.AddTo(start.Environment);
         foreach (var (name, value) in OwnConnections.TakeCertificateVariables())
         {
             start.Environment[name] = value;

@@ -130,11 +130,11 @@ internal sealed class AllHosts(FollowKind kind, LocalServer server, Output outpu
     private void Check()
     {
         const string ByHand = "Leave --all out; the command then prints what to run on the others.";
-        if (Files.Exists(RunSocket.PathOf(server)) || server.Postmaster == 1)
+        if ((kind.BeginsAgain && Files.Exists(RunSocket.PathOf(server))) || server.Postmaster == 1)
         {
             throw new CommandException(
                 ExitCode.Usage, "--all is not for containers",
-                "Leave it out. \"pgraft run\" has a removed member join again.");
+                "Leave it out. \"pgraft run\" has the other containers follow by themselves.");
         }
 
         using var primary = server.Postmaster is not null && Cluster.Login is not null

@@ -33,6 +33,9 @@ internal enum Deed
 
     /// <summary>Sets the data of a member that was removed aside, and joins.</summary>
     JoinAgain,
+
+    /// <summary>Changes to the cluster's major version, and joins.</summary>
+    Follow,
     Continue,
     Remove,
 }
@@ -62,6 +65,9 @@ internal sealed record Statement(string Host, string? EmptySpell, string Roster)
 
     /// <summary>The hosts that vote. Only a primary with a majority tells them.</summary>
     public string[]? Voters { get; init; }
+
+    /// <summary>See <see cref="MajorChange.IsUnderWay"/>.</summary>
+    public bool IsUpgrading { get; init; }
 }
 
 /// <summary>A member or a read replica, as the cluster lists it.</summary>
@@ -79,6 +85,9 @@ internal sealed record Sight(string Host, Seat[]? Seats)
 {
     /// <summary>Whether that cluster has the database of which this volume has a copy.</summary>
     public bool IsOwnDatabase { get; init; } = true;
+
+    /// <summary>Whether another database is this volume's in another major version.</summary>
+    public bool IsSuccessor { get; init; }
 }
 
 /// <summary>Everything that the decision is based on.</summary>
@@ -133,6 +142,18 @@ internal sealed record Decision(Deed Deed, string? Reason = null, int NodeId = 0
         if (facts is not { Cluster: { Seats: { } seats } cluster, Own: { } own })
         {
             return new(Deed.Serve);
+        }
+
+        if (facts.Latest.FirstOrDefault(said => said.IsUpgrading) is { } upgrading)
+        {
+            return new(Deed.Serve, $"{upgrading.Host} is changing the major version");
+        }
+
+        if (cluster is { IsOwnDatabase: false, IsSuccessor: true })
+        {
+            return facts.Roster.IsRetired(facts.Host)
+                ? Retired(facts)
+                : new(Deed.Follow, "the cluster has another major version, and this one follows");
         }
 
         if (!cluster.IsOwnDatabase)

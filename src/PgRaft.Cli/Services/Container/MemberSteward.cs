@@ -18,6 +18,7 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
     private static readonly TimeSpan SurveyLimit = TimeSpan.FromSeconds(8);
 
     private readonly ServerState _state = new(volume.Server, supervisor.Service, supervisor.Probes);
+    private readonly MajorChange _major = new(supervisor, volume.Server);
 
     private Statement[] _statements = [];
     private bool _wasRemoved;
@@ -37,6 +38,7 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
         Supervisor.InBackground(_state.Watch);
         if (!Server.HasNoServer)
         {
+            Probes.IsUpgrading = () => MajorChange.IsUnderWay(Server);
             Supervisor.InBackground(new Upkeep(Supervisor, Server, _state, () => Wishes).Run);
         }
 
@@ -52,7 +54,8 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
         }
 
         Volume.DiscardHalfCreated();
-        var (contents, own) = Volume.Read();
+        var (contents, own) =
+            _major.FindDue() is null ? Volume.Read() : (Contents.Unfinished, null);
         string? stray = contents == Contents.Empty ? Volume.FindStray() : null;
         Say(contents == Contents.Empty && stray is null);
         TellOfRestore(contents);
@@ -108,12 +111,26 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
             return (facts with { Latest = Probes.Ask(facts.Surplus.Select(s => s.Host!)) }, null);
         }
 
+        // While writes pause for an upgrade, logins would only take processor time from it.
+        if (Service.IsRunning && Probes.WhyNotReady is not null && (isMember
+            ? Probes.Ask(Wishes.Roster.Members.Select(m => m.Host)).Any(said => said.IsUpgrading)
+            : MajorChange.IsUnderWay(Server) && Volume.IsLocked))
+        {
+            return (facts, null);
+        }
+
         var survey = (isMember && Probes.WhyNotReady is null) || ReadToken(facts) is not { } token
             ? null
             : Survey.Take(
                 Server, Contacts, token,
                 isMember && !Service.IsRunning && !_wasRemoved ? LimitBeforeStart : SurveyLimit,
                 NoteAnswer);
+        if (isMember && survey is { Sight.Seats: not null })
+        {
+            facts = facts with { Latest = Probes.Ask([survey.Contact.Host]) };
+            return (facts with { Cluster = survey.Sight }, survey);
+        }
+
         var earlier = _statements;
         _statements = facts.Contents is Contents.Empty or Contents.Unclaimed && survey is null
             && facts.Roster.Members[0].Host == facts.Host
@@ -158,7 +175,15 @@ internal sealed class MemberSteward(Supervisor supervisor, Volume volume, Wishes
                 Service.Stop();
                 Join(survey!.Contact, replaces: decision.Deed == Deed.JoinAgain);
                 break;
-            case Deed.Continue:
+            case Deed.Follow:
+                _major.Follow(survey!.Contact);
+                break;
+            case Deed.Continue when _major.FindDue() is { } upgrade:
+                _major.Continue(upgrade, survey);
+                break;
+
+            // A person's command may have finished since the turn began.
+            case Deed.Continue when Volume.Read().Contents == Contents.Unfinished:
                 Continue(Journal.Read(Server)!, survey);
                 break;
             case Deed.Remove:

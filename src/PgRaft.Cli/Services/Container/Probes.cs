@@ -48,6 +48,10 @@ internal sealed class Probes(int port)
     /// <summary>Answers further paths, and returns null for one that it does not know.</summary>
     public Func<string, (string Status, string Body)?>? More { get; set; }
 
+    /// <summary>It is asked for each statement, because an upgrade can begin between two turns.
+    /// </summary>
+    public Func<bool>? IsUpgrading { get; set; }
+
     /// <summary>Opens the port. A failure is only a warning, because a member can run without
     /// it.</summary>
     public void Listen(Output output)
@@ -104,5 +108,6 @@ internal sealed class Probes(int port)
     {
         Standing = Stopping ?? (WhyNotReady is null ? Standing.Serving : Standing.Unready),
         Voters = Voters,
+        IsUpgrading = IsUpgrading?.Invoke() == true,
     };
 }

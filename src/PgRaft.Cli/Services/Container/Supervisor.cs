@@ -194,7 +194,7 @@ internal sealed class Supervisor(Variables variables, string[] options, Output o
             Environment.ProcessPath!,
             [variables.Kind == Kind.Witness ? "witness" : "pooler", "-D", server.Home])
         : StartOf(
-            "postgres",
+            MajorChange.FindServer(server),
             [
                 .. ListenOption(),
                 .. variables.Settings(Journal.Read(server)?.Progress.IsDone == true), .. options,
@@ -224,6 +224,7 @@ internal sealed class Supervisor(Variables variables, string[] options, Output o
             start.Environment[name] = value;
         }
 
+        LentName.AddTo(start.Environment);
         return start;
     }
 

@@ -58,7 +58,7 @@ internal sealed record Survey(Sight Sight, Endpoint Contact, ReplicationLogin? L
             known = new(new(server.Host, null), server, null);
             var enrollment = TokenLogin.Fetch(session);
             var login = ReplicationLogin.Parse(enrollment.Passfile);
-            string? ownId = own.HasNoServer ? null : Journal.Read(own)?.Membership.SystemId;
+            var member = own.HasNoServer ? null : Journal.Read(own)?.Membership;
             using var primary = new ClusterAccess(own, new(isJson: false))
             {
                 Contacts = [server],
@@ -69,7 +69,8 @@ internal sealed record Survey(Sight Sight, Endpoint Contact, ReplicationLogin? L
             primary.Value($"{primary.Schema}.pgraft_log_sync_with_leader()");
             var sight = new Sight(server.Host, ReadSeats(primary))
             {
-                IsOwnDatabase = (ownId ?? enrollment.SystemId) == enrollment.SystemId,
+                IsOwnDatabase = member is null || member.SystemId == enrollment.SystemId,
+                IsSuccessor = member is not null && MajorChange.LeadsTo(own, member, enrollment),
             };
             note(server, null);
             return new(sight, primary.Server, login);

@@ -123,6 +123,11 @@ internal sealed class Upkeep(
 
         try
         {
+            if (MajorChange.IsUnderWay(server))
+            {
+                return;
+            }
+
             using var local = OpenForWrites();
             work(local);
             _errors.Remove(part);

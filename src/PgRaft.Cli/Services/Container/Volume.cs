@@ -9,7 +9,6 @@ namespace PgRaft.Cli.Services;
 internal sealed class Volume(LocalServer server)
 {
     private const string ServerUser = "postgres";
-    private const string NameLibrary = "libnss_wrapper.so";
 
     public LocalServer Server => server;
 
@@ -65,16 +64,9 @@ internal sealed class Volume(LocalServer server)
         Files.CreateDirectory(server.Home);
         Programs.Run("chmod", "-R", "go=", server.Home);
         environment["PGDATA"] = server.Data;
-
-        // initdb, and the single-user server of a rewind, need a name for their user id.
-        if (!server.HasNoServer && Libc.FindUser(Libc.geteuid()) is null)
+        if (!server.HasNoServer)
         {
-            var (users, groups) = ($"{server.Home}/passwd", $"{server.Home}/group");
-            Files.Write(users, $"{ServerUser}:x:{Libc.geteuid()}:{Libc.getegid()}::/:/bin/sh\n");
-            Files.Write(groups, $"{ServerUser}:x:{Libc.getegid()}:\n");
-            (environment["NSS_WRAPPER_PASSWD"], environment["NSS_WRAPPER_GROUP"]) = (users, groups);
-            environment["LD_PRELOAD"] =
-                $"{environment.GetValueOrDefault("LD_PRELOAD")} {NameLibrary}".Trim();
+            LentName.Write(server, ServerUser);
         }
     }
 
