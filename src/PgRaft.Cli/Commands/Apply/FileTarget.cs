@@ -108,34 +108,36 @@ internal sealed class FileTarget(LocalServer server, Output output, bool isConfi
 
         // A server that has joined under release 1.3, or from an old backup, may have the cluster's
         // value of that time in its pgraft.conf.
-        foreach (string name in (real.Last.Names ?? []).Except(real.Settings.Keys)
-            .Where(name => local.IsTrue(IsOverride, name)))
-        {
-            var values = local.ReadMembers()
-                .Where(m => real.Servers.Any(s => s.NodeId == m.NodeId && s.State == "in force"))
-                .ToLookup(member => ValueOn(member, name), member => member.NodeId);
-            if (values.Count > 1)
-            {
-                real.Uneven[name] = string.Join(
-                    ", ",
-                    values.Select(same => $"{same.Key} on node {string.Join(" and ", same)}"));
-            }
-        }
-
-        return real;
+        string[] names =
+        [
+            .. (real.Last.Names ?? []).Except(real.Settings.Keys)
+                .Where(name => local.IsTrue(IsOverride, name)),
+        ];
+        var servers = (names is [] ? [] : local.ReadMembers())
+            .Where(m => real.Servers.Any(s => s.NodeId == m.NodeId && s.State == "in force"))
+            .ToDictionary(member => member.NodeId, member => ValuesOn(member, names));
+        var uneven =
+            from name in names
+            let nodes = servers.ToLookup(each => each.Value?[name] ?? "unknown", each => each.Key)
+            where nodes.Count > 1
+            select (name, string.Join(
+                ", ", nodes.Select(same => $"{same.Key} on node {string.Join(" and ", same)}")));
+        return real with { Uneven = uneven.ToDictionary() };
     }
 
-    private string ValueOn(MemberRow member, string name)
+    private Dictionary<string, string>? ValuesOn(MemberRow member, string[] names)
     {
         try
         {
             using var session =
                 member.Server is { } address ? Cluster.Login?.Open(address, Session.Brief) : null;
-            return session is null ? "unknown" : $"\"{session.Setting(name)}\"";
+            return session is null
+                ? null
+                : names.ToDictionary(name => name, name => $"\"{session.Setting(name)}\"");
         }
         catch (CommandException)
         {
-            return "unknown";
+            return null;
         }
     }
 }

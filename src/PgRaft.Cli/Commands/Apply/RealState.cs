@@ -28,7 +28,8 @@ internal sealed record RealState(
     public Dictionary<string, string> OwnLimits { get; init; } = [];
 
     /// <summary>The servers' values of each setting that was unset, if they differ.</summary>
-    public Dictionary<string, string> Uneven { get; init; } = [];
+    public IReadOnlyDictionary<string, string> Uneven { get; init; } =
+        new Dictionary<string, string>();
 
     /// <summary>It is null while each server goes by its own files.</summary>
     public string[]? Logins { get; init; }
