@@ -67,16 +67,19 @@ internal sealed partial class Verbs
                 "Give link, clone or copy."),
         };
 
+    private static LocalServer ServerToUpgrade(ParseResult given) =>
+        FindMemberAmongServers(given) ?? Member(given);
+
     // Debian's package of the new version may have added an unused cluster. And for a moment the
     // old and the new cluster both exist, and share the upgrade's directory.
-    private static LocalServer ServerToUpgrade(ParseResult given) =>
+    private static LocalServer? FindMemberAmongServers(ParseResult given) =>
         string.IsNullOrEmpty(
             given.GetValue(DataDirectory) ?? Environment.GetEnvironmentVariable("PGDATA"))
         && ServerFinder.All()
             .Where(s => File.Exists(Journal.PathOf(s)) || Path.Exists(Sides.DirectoryOf(s)))
             .DistinctBy(s => Sides.PlaceOfJournal(s).Data).ToArray() is [var member]
             ? ServerFinder.Find(member.Config)
-            : Member(given);
+            : null;
 
     private Command UpgradeVerb() => Verb(
         "upgrade", "Go to a new major version of PostgreSQL, the primary first; or back.",

@@ -40,6 +40,7 @@ internal sealed partial class Verbs(Output output)
 
         root.Add(LoginVerb());
         Array.ForEach(FileVerbs(), root.Add);
+        root.Add(InventoryVerb());
         root.Add(RunVerb());
         Array.ForEach(BadDayVerbs(), root.Add);
         root.Add(UpgradeVerb());

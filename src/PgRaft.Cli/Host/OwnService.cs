@@ -21,7 +21,9 @@ internal sealed class OwnService(string verb, params string[] users)
 
     public string Verb => verb;
 
-    private string UsualDirectory => $"/var/lib/pgraft-{verb}";
+    public string UsualDirectory => $"/var/lib/pgraft-{verb}";
+
+    public string UsualUnit => $"pgraft-{verb}.service";
 
     private string User => users.FirstOrDefault(u => Libc.FindUser(u) is not null) ?? users[^1];
 
@@ -183,7 +185,7 @@ internal sealed class OwnService(string verb, params string[] users)
     private string PidFile(LocalServer own) => $"{own.Home}/{verb}.pid";
 
     private string NameOf(LocalServer own, string? port) =>
-        $"pgraft-{verb}{(own.Home == UsualDirectory ? "" : $"-{port}")}.service";
+        own.Home == UsualDirectory ? UsualUnit : $"pgraft-{verb}-{port}.service";
 
     private string ArgumentsOf(string directory) =>
         $"{verb} -D {Systemd.QuoteArgument(directory)}";

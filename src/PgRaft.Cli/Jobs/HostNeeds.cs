@@ -24,7 +24,7 @@ internal sealed class HostNeeds(LocalServer server)
     private const int MostNamesShown = 3;
 
     // A connection limit of -2 marks a database whose removal was interrupted.
-    private const string Databases =
+    public const string Databases =
         "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1";
 
     // Only recent minor releases have output_plugin_libraries. A role or a database may have its
