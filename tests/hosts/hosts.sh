@@ -33,13 +33,13 @@ host_systemd()
     [ -f "$WORK/$1/pid" ] && pgrep -x -P "$(cat "$WORK/$1/pid")" systemd
 }
 
-# host, shell command: as root.
+# host, shell command: as root, for at most LIMIT seconds.
 on()
 {
     local first
     first=$(host_systemd "$1") || { say "host $1 is off" && return 255; }
     nsenter -t "$first" -m -n -p -u -i -C env -i LANG=C.UTF-8 HOME=/root PATH=/usr/sbin:/usr/bin \
-        DEBIAN_FRONTEND=noninteractive timeout 300 bash -c "cd; $2" on "${@:3}" </dev/null
+        DEBIAN_FRONTEND=noninteractive timeout "${LIMIT:-300}" bash -c "cd; $2" on "${@:3}" </dev/null
 }
 
 # host, SQL, options of psql...
@@ -100,7 +100,7 @@ host_halt()
     await_power_off "$1"
 }
 
-# A running host with the cluster "main", as Debian's package of PostgreSQL leaves it.
+# A running host with the cluster "main", as Debian's package of PostgreSQL leaves it, unless MAJOR is empty.
 host_new()
 {
     local home=$WORK/$1
@@ -112,13 +112,15 @@ host_new()
     ip netns add "$NETWORK-$1"
     ip -n "$NETWORK" link add "h$1" type veth peer eth0 netns "$NETWORK-$1"
     ip -n "$NETWORK-$1" address add "10.0.1.$((10 + $1))/24" dev eth0
-    ip -n "$NETWORK-$1" link set eth0 up
+
+    # The others remember the hardware address of a host that is replaced.
+    ip -n "$NETWORK-$1" link set eth0 address "02:00:00:00:00:0$1" up
     ip -n "$NETWORK-$1" link set lo up
     touch "$home/net"
     echo "host$1" >"$home/disk/etc/hostname"
     printf '127.0.0.1 localhost\n::1 localhost\n127.0.1.1 host%s\n' "$1" >"$home/disk/etc/hosts"
     host_boot "$1"
-    on "$1" "pg_createcluster $MAJOR main --start" >/dev/null
+    [ -z "$MAJOR" ] || on "$1" "pg_createcluster $MAJOR main --start" >/dev/null
 }
 
 # host, file of this machine: into root's home directory there.

@@ -40,6 +40,27 @@ make_image()
     mv -- "$new" "$IMAGE"
 }
 
+# directory, the layers below it, a script: what the script installs is kept in the directory's "disk".
+make_layer()
+{
+    [ ! -e "$1/complete" ] || return 0
+    rm -rf -- "$1"
+    mkdir -p "$1"/{disk,work,root}
+    # shellcheck disable=SC2016
+    unshare --mount bash -ec '
+        root=$1/root
+        mount -t overlay overlay -o "lowerdir=$2,upperdir=$1/disk,workdir=$1/work" "$root"
+        mount --rbind /dev "$root/dev"
+        mount -t proc proc "$root/proc"
+        cp /etc/resolv.conf /etc/hosts "$root/etc/"
+        printf "#!/bin/sh\nexit 101\n" | install /dev/stdin "$root/usr/sbin/policy-rc.d"
+        chroot "$root" env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive sh -ec "$3"
+        rm -rf "$root"/{etc,var/lib,var/log}/postgresql/* "$root/usr/sbin/policy-rc.d"
+        : >"$root/etc/resolv.conf"
+        ' layer "$@"
+    touch "$1/complete"
+}
+
 # Prints the package's path.  For another release than this machine's, the project's own script builds
 # it in a copy of the image, which keeps the tools for the next time.  The core and the program are
 # this tree's.

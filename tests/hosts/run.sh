@@ -5,7 +5,7 @@
 #   tests/hosts/run.sh [bookworm] [trixie] [forky]       (Debian 12, 13 and 14; default: the first two)
 #
 # The steps in steps.sh are the life of one cluster, adoption.sh has two more, and kills.sh,
-# bad_days.sh, upgrade.sh and follow.sh one each.
+# bad_days.sh, upgrade.sh, follow.sh and ansible.sh one each.
 # A step that fails ends its cluster's life.
 # LIVES="STEPS STEPS_BY_HAND" chooses lives by the names of their lists.
 # POWER_FAILURES=1 cuts the commands of the bad days and of the upgrade at each step (power.sh).
@@ -26,6 +26,8 @@
 . "$PGRAFT_ROOT/tests/hosts/upgrade.sh"
 . "$PGRAFT_ROOT/tests/hosts/kills.sh"
 . "$PGRAFT_ROOT/tests/hosts/follow.sh"
+. "$PGRAFT_ROOT/tests/hosts/control.sh"
+. "$PGRAFT_ROOT/tests/hosts/ansible.sh"
 
 readonly CACHE=${PGRAFT_HOSTS_CACHE:-$PGRAFT_ROOT/artifacts/hosts}
 declare -rA MAJOR_OF=([bookworm]=15 [trixie]=17 [forky]=18)
@@ -95,9 +97,10 @@ run_release()
     CODENAME=$1 MAJOR=${MAJOR_OF[$1]:-} IMAGE=$CACHE/$1
     [ -n "$MAJOR" ] || die "there is no release $1, only: ${!MAJOR_OF[*]}"
     make_image
+    choose_base
     PACKAGE=${PGRAFT_PACKAGE:-$(make_package)}
     [ -f "$PACKAGE" ] || die "there is no package for $CODENAME"
-    for life in ${LIVES:-STEPS STEPS_OF_KILLS STEPS_WITHOUT_PGRAFT STEPS_BY_HAND STEPS_OF_BAD_DAYS STEPS_OF_AN_UPGRADE STEPS_OF_FOLLOWING}; do
+    for life in ${LIVES:-STEPS STEPS_OF_KILLS STEPS_WITHOUT_PGRAFT STEPS_BY_HAND STEPS_OF_BAD_DAYS STEPS_OF_AN_UPGRADE STEPS_OF_FOLLOWING STEPS_OF_ANSIBLE}; do
         [[ ! $life =~ UPGRADE|FOLLOWING ]] || choose_old_release || continue
         run_life "$life"
     done

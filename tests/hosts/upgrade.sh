@@ -30,28 +30,17 @@ choose_old_release()
 # A layer over the image, with the old release's PostgreSQL and the libraries that it needs.
 make_old_layer()
 {
-    local layer=$IMAGE.$OLD_MAJOR
-    [ ! -e "$layer/complete" ] || return 0
-    mkdir -p "$layer"/{disk,work,root}
-    # shellcheck disable=SC2016
-    CODENAME=$OLD_CODENAME image_sources | unshare --mount bash -ec '
-        root=$1/root
-        mount -t overlay overlay -o "lowerdir=$2,upperdir=$1/disk,workdir=$1/work" "$root"
-        mount --rbind /dev "$root/dev"
-        mount -t proc proc "$root/proc"
-        cat >"$root/etc/apt/sources.list.d/old.list"
-        cp /etc/resolv.conf /etc/hosts "$root/etc/"
-        printf "#!/bin/sh\nexit 101\n" | install /dev/stdin "$root/usr/sbin/policy-rc.d"
-        chroot "$root" env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
-            sh -c "apt-get update && apt-get install -y --no-install-recommends postgresql-$3"
-        rm -rf "$root"/{etc,var/lib}/postgresql/"$3" "$root"/var/log/postgresql/* "$root/usr/sbin/policy-rc.d"
-        : >"$root/etc/resolv.conf"
-        ' layer "$layer" "$IMAGE" "$OLD_MAJOR"
-    touch "$layer/complete"
+    make_layer "$IMAGE.$OLD_MAJOR" "$IMAGE" "
+        cat >/etc/apt/sources.list.d/old.list
+        apt-get update
+        apt-get install -y --no-install-recommends postgresql-$OLD_MAJOR" <<<"$(CODENAME=$OLD_CODENAME image_sources)"
 }
 
-make_image_and_package()
+# Prints the path of pgraft's package for the old version.
+old_package()
 {
+    local CODENAME=$OLD_CODENAME MAJOR=$OLD_MAJOR IMAGE=$CACHE/$OLD_CODENAME
+    [ -z "${PGRAFT_OLD_PACKAGE:-}" ] || { printf '%s\n' "$PGRAFT_OLD_PACKAGE" && return; }
     make_image && make_package
 }
 
@@ -156,10 +145,9 @@ drop_column_options()
 
 step_a_cluster_with_backups_and_a_pooler_runs_on_the_old_version()
 {
-    local host old=${PGRAFT_OLD_PACKAGE:-}
+    local host
     make_old_layer
-    [ -n "$old" ] || old=$(CODENAME=$OLD_CODENAME MAJOR=$OLD_MAJOR IMAGE=$CACHE/$OLD_CODENAME make_image_and_package)
-    cp "$old" "$WORK/old.deb"
+    cp "$(old_package)" "$WORK/old.deb"
     rm -rf -- "${WORK:?}/shared/shop"
     for host in 1 2 3; do
         with_both_versions host_new "$host"

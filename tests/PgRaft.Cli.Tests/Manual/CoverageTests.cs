@@ -41,6 +41,7 @@ public sealed class CoverageTests
         ("by-hand.md", "conf", "DocumentedReplacement.cs", null),
         ("by-hand.md", "sh major", "MajorVersionTests.cs", null),
         ("containers.md", @"sh [\w-]+|json", "ContainerPageTests.cs", null),
+        ("ansible.md", @"sh \w+|yaml inventory|json", "ansible.sh", null),
         ("all-hosts.md", "sh (allow|restore|upgrade)", "follow.sh", null),
         ("kubernetes.md", @"sh [\w-]+", "ContainerPageTests.cs", null),
         ("major-upgrade.md", @"sh [\w-]+", "UpgradePageTests.cs", null),
@@ -49,6 +50,7 @@ public sealed class CoverageTests
     // The target of make that runs the blocks of a row, where its class has no category for that.
     private static readonly Dictionary<string, string> Targets = new()
     {
+        ["ansible.sh"] = "test-hosts",
         ["follow.sh"] = "test-hosts",
         ["steps.sh"] = "test-hosts",
         ["UpgradePageTests.cs"] = "test-hosts",
