@@ -71,6 +71,7 @@ packages_missing()
     fi
     if needs_tools_of verify; then
         command -v shellcheck >/dev/null || printf 'shellcheck\n'
+        command -v ansible-lint >/dev/null || printf 'ansible-lint\n'
     fi
 }
 

@@ -19,7 +19,7 @@ readonly MAX_FILE_LINES=500
 readonly MAX_LINE_COLUMNS=100
 
 readonly CHECKS=(layering shim_layering program_layering banned durable_files versions function_length median_length
-    file_length line_length test_names headers top_level pages c_warnings pgxs shell docker abi_calls mutations
+    file_length line_length test_names headers top_level pages c_warnings pgxs shell ansible docker abi_calls mutations
     test_lists analyzers format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
@@ -282,6 +282,18 @@ check_shell()
         fi
         no_match $'^ *\t|[ \t]+$' "$file" || bad=1
     done < <(sources '*.sh' -- shim build tests docker; echo .ci/run)
+    return "$bad"
+}
+
+# It works on a copy, because the linter writes a cache.  Ansible refuses a locale without UTF-8.
+check_ansible()
+{
+    local scratch bad=0
+    command -v ansible-lint >/dev/null || return 0
+    scratch=$(mktemp -d) || return 1
+    cp -R build/ansible "$scratch/"
+    (cd "$scratch/ansible" && HOME=$scratch LC_ALL=C.UTF-8 ansible-lint --offline --nocolor --strict </dev/null) || bad=1
+    rm -r "$scratch"
     return "$bad"
 }
 
