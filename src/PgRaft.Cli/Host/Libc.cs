@@ -133,6 +133,8 @@ internal static class Libc
 
     public static bool MayWrite(string path) => euidaccess(Terminated(path), 2) == 0;
 
+    public static bool MayRun(string path) => euidaccess(Terminated(path), 1) == 0;
+
     /// <summary>Returns the absolute path. Links are resolved in the part of it that
     /// exists.</summary>
     public static string RealPath(string path)

@@ -17,7 +17,9 @@ internal static class Programs
     /// <summary>Looks in PATH, and then in the given directories. It returns null if the program is
     /// not installed.</summary>
     public static string? Find(string name, params string[] directories) =>
-        FindAll(name, directories).FirstOrDefault();
+        $"{Environment.GetEnvironmentVariable("PATH")}".Split(':').Concat(directories)
+            .Where(Path.IsPathRooted).Select(directory => $"{directory}/{name}")
+            .FirstOrDefault(path => File.Exists(path) && Libc.MayRun(path));
 
     /// <summary>Starts a program. For a name without a path, .NET itself would prefer a file in the
     /// current directory, which anybody may have put there.</summary>
@@ -26,8 +28,7 @@ internal static class Programs
         const int NoSuchFile = 2;
         string name = start.FileName;
         start.FileName = name.Contains('/') ? name
-            : FindAll(name, [$"{Path.GetDirectoryName(Environment.ProcessPath)}"]).FirstOrDefault(
-                path => File.GetUnixFileMode(path).HasFlag(UnixFileMode.UserExecute))
+            : Find(name, $"{Path.GetDirectoryName(Environment.ProcessPath)}")
             ?? throw new Win32Exception(NoSuchFile, $"the program \"{name}\" is not in PATH");
         return Process.Start(start)!;
     }
@@ -100,10 +101,6 @@ internal static class Programs
         : throw new CommandException(
             ExitCode.Failed, $"{Path.GetFileName(program)} ended with status {result.Status}",
             detail: $"{result.Errors}\n{result.Output}".Trim());
-
-    private static IEnumerable<string> FindAll(string name, string[] directories) =>
-        $"{Environment.GetEnvironmentVariable("PATH")}".Split(':').Concat(directories)
-            .Where(Path.IsPathRooted).Select(directory => $"{directory}/{name}").Where(File.Exists);
 
     private static void Inherit(ProcessStartInfo start)
     {

@@ -14,7 +14,7 @@ internal static class Detached
 
     /// <summary>The caller may write a request to the process's standard input.</summary>
     public static Process Start(string what, string name, LocalServer server, string dataDir) =>
-        Process.Start(new ProcessStartInfo(
+        Programs.Start(new ProcessStartInfo(
             Environment.ProcessPath!,
             [
                 TaskSettings.Verb, "1", what, $"data_directory={server.Data}",
@@ -22,7 +22,7 @@ internal static class Detached
             ])
         {
             RedirectStandardInput = true,
-        })!;
+        });
 
     /// <summary>Keeps this process from being ended together with the one that started
     /// it.</summary>

@@ -113,11 +113,11 @@ internal sealed class OwnSettings(string program, string home)
         Files.Delete(socket);
         Files.WritePrivate(
             $"{home}/{TrialFile}", $"{text}listen_addr =\nlisten_port = 1\npidfile =\n");
-        using var trial = Process.Start(new ProcessStartInfo(program, [TrialFile])
+        using var trial = Programs.Start(new ProcessStartInfo(program, [TrialFile])
         {
             WorkingDirectory = home,
             RedirectStandardError = true,
-        })!;
+        });
         var log = trial.StandardError.ReadToEndAsync();
         long giveUpMs = Environment.TickCount64 + TrialLimitMs;
         bool hasStarted = false;
