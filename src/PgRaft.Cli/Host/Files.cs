@@ -104,6 +104,11 @@ internal static class Files
     public static void Write(string path, byte[] content, int mode) =>
         Replace(path, content, mode, model: null);
 
+    /// <summary>Replaces a private file without waiting for the disk. A power failure may leave
+    /// anything in it, so it must be written again before its next use.</summary>
+    public static void WriteUnflushed(string path, byte[] content) =>
+        Disk.Rename(WriteBeside(path, content, OwnerOnly, model: null, flushes: false), path);
+
     /// <summary>Makes the file private whatever its mode was, because it may contain a
     /// password.</summary>
     public static void WritePrivate(string path, string text) =>
@@ -189,7 +194,11 @@ internal static class Files
     private static void WriteLike(string model, string path, byte[] content) =>
         Replace(RealPath(path), content, OwnerOnly, Find(RealPath(model)));
 
-    private static void Replace(string path, byte[] content, int mode, Entry? model)
+    private static void Replace(string path, byte[] content, int mode, Entry? model) =>
+        Rename(WriteBeside(path, content, mode, model, flushes: true), path);
+
+    private static string WriteBeside(
+        string path, byte[] content, int mode, Entry? model, bool flushes)
     {
         // A temporary file that is left over is removed first, because it may have another mode.
         string fresh = $"{path}.pgraft-new";
@@ -203,9 +212,12 @@ internal static class Files
                 _ = Owner.AsCaller(() => fchown(file, model.UserId, model.GroupId));
             }
 
-            Check(fsync(file), "write file", fresh);
+            if (flushes)
+            {
+                Check(fsync(file), "write file", fresh);
+            }
         });
-        Rename(fresh, path);
+        return fresh;
     }
 
     private static void ChangeEntry(string path, Action change)

@@ -46,6 +46,9 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
     // Clients of standbys wait for the successor too, so not for long.
     private const int VacancyMs = 1000;
 
+    // The clients that were held get the new primary to themselves for so long.
+    private const int ResumingMs = 500;
+
     // The main thread waits only for PgBouncer, so its state does not count after this time.
     private const int StuckMs = 5000;
 
@@ -56,10 +59,12 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
     private volatile PoolerState _state = new(PoolerStates.Starting, "it looks for the primary");
     private long _toldMs = Environment.TickCount64;
     private volatile bool _isHurried;
+    private volatile bool _isResuming;
     private volatile bool _isLost;
     private volatile GenerationId? _generation;
     private long _wellMs = Environment.TickCount64;
     private long? _deposedMs;
+    private long? _heldMs;
     private long? _heldLongMs;
 
     public Route? Route { get; private set; }
@@ -75,6 +80,9 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
 
     /// <summary>The primary may change at any moment.</summary>
     public bool IsHurried => _isHurried;
+
+    /// <summary>The pooler's own logins and lists would delay no client now.</summary>
+    public bool IsCalm => !_isHurried && !_isResuming;
 
     /// <summary>No primary has answered for a while. The primary may be a server that is not
     /// listed.</summary>
@@ -197,6 +205,8 @@ internal sealed class ClusterWatch(PoolerSettings settings, string home, Action 
         Change = nowMs - claim?.AskedMs < (isAnnounced ? AnnouncedMs : GiveUpMs)
             ? claim!.Change
             : null;
+        _heldMs = Change is null ? _heldMs : nowMs;
+        _isResuming = Change is null && nowMs - _heldMs < ResumingMs;
         _heldLongMs =
             Change is not null && nowMs - claim!.AskedMs > LongHoldMs ? nowMs : _heldLongMs;
         if (claim is not null && _logins is { } logins)

@@ -201,7 +201,8 @@ internal sealed class PgBouncerFiles(
             return false;
         }
 
-        Files.Write(path, content, Files.OwnerOnly);
+        // Clients may be waiting, and each start of PgBouncer has its files written again.
+        Files.WriteUnflushed(path, content);
         return true;
     }
 }

@@ -211,7 +211,7 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
             _clientSide.NoteReload();
         }
 
-        _clientSide.Look(route, isCalm: !cluster.IsHurried && !process.IsPaused);
+        _clientSide.Look(route, isCalm: cluster.IsCalm && !process.IsPaused);
         if (_clientSide.Load?.LongestWaitSeconds >= DoubtSeconds)
         {
             cluster.Primary?.Trial?.Doubt();

@@ -213,7 +213,7 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
 
             cluster.Take(answer, generation);
             bool isHurried = change is not null || cluster.IsHurried;
-            KeepTrial(answer, isHurried);
+            KeepTrial(answer, mayLogIn: change is null && cluster.IsCalm);
             if (!isHurried && (long?)answer["wait_ms"] is { } waitMs && Holds(answer))
             {
                 AwaitNews(session, answer, word, askedMs + waitMs);
@@ -248,7 +248,7 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
                 break;
             }
 
-            KeepTrial(answer, cluster.IsHurried);
+            KeepTrial(answer, mayLogIn: cluster.IsCalm);
             if (isPrimary)
             {
                 _claim = _claim! with { Target = _trial!.Target, AskedMs = askedMs };
@@ -270,7 +270,7 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
     private JsonNode Ask(Session session, string word, bool isPrimary)
     {
         bool wantsLists = NowMs - _listedMs >= ListsMs
-            && (isPrimary ? !cluster.IsHurried || cluster.Logins is null : cluster.IsLost);
+            && (isPrimary ? cluster.IsCalm || cluster.Logins is null : cluster.IsLost);
         _listedMs = wantsLists ? NowMs : _listedMs;
         BeginWaiting();
         var answer = session.Value(
@@ -281,11 +281,11 @@ internal sealed class ServerWatch(Endpoint server, PoolerSettings settings, Clus
 
     private void BeginWaiting() => Interlocked.CompareExchange(ref _waitingSinceMs, NowMs, 0);
 
-    private void KeepTrial(JsonNode answer, bool isHurried)
+    private void KeepTrial(JsonNode answer, bool mayLogIn)
     {
         if (cluster.Logins is { } logins)
         {
-            _trial!.Keep((string?)answer["loaded"], logins.Authority, mayLogIn: !isHurried);
+            _trial!.Keep((string?)answer["loaded"], logins.Authority, mayLogIn);
         }
     }
 
