@@ -126,6 +126,7 @@ internal sealed class Service(LocalServer server, Func<Process> start, Action on
     {
         try
         {
+            bool wasRunning = IsRunning;
             Start();
             while (_process is { } process && !process.WaitForExit(StartPollMs))
             {
@@ -137,7 +138,10 @@ internal sealed class Service(LocalServer server, Func<Process> start, Action on
                 }
             }
 
-            return Status is { } status ? $"it has ended with status {status}" : "it was stopped";
+            // A server deletes postmaster.pid, for which pg_ctl waits, before its process ends.
+            return wasRunning && Status == 0 ? StartAndWait()
+                : Status is { } status ? $"it has ended with status {status}"
+                : "it was stopped";
         }
         catch (Exception e)
         {
