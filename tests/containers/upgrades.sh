@@ -76,6 +76,7 @@ restores_last_rows()
 make_first_primary()
 {
     await 60 kubectl exec "$SET-0" -- pgraft switchover --to "$SET-0.$SET-hosts.default.svc.cluster.local"
+    await 180 kubectl exec "$SET-0" -- pgraft status
 }
 
 leave_previous_release()
@@ -121,17 +122,17 @@ build_next_images()
     load_images "$REGISTRY/pgraft:1.4-pg"{"$MAJOR-pg$NEXT_MAJOR","$NEXT_MAJOR","$NEXT_MAJOR-vector"}
 }
 
-# The pooler keeps its image, so that its clients stay connected.
 step_both_majors()
 {
     use_next_major
     build_next_images
     ctr -n k8s.io images tag --force "$IMAGE" "$REGISTRY/pgraft:1.4-pg$MAJOR"
     install_with_backups "$CHART" major \
-        --set "image=$REGISTRY/pgraft:1.4-pg$MAJOR,pooler.image=$IMAGE,witness.enabled=true,readReplicas=1"
+        --set "image=$REGISTRY/pgraft:1.4-pg$MAJOR,witness.enabled=true,readReplicas=1"
     await_healthy 5
     prints "the members run PostgreSQL $MAJOR" upgrade --set "image=$REGISTRY/pgraft:1.4-pg$NEXT_MAJOR"
     under_load none 'an image with both major releases' run_block kubernetes-upgrade.md both
+    await_healthy 5
 
     # The chart cannot know that this image comes too early.
     upgrade --set "image=$REGISTRY/pgraft:1.4-pg$NEXT_MAJOR"
@@ -200,6 +201,8 @@ step_new_major_alone()
     await_healthy 5
     have_all_in "$NEXT_MAJOR"
     prints 'keeps no old data' kubectl exec "$SET-replica-0" -- pgraft upgrade --finish
+    run_block kubernetes-upgrade.md rest
+    await_healthy 5
     restores_last_rows
     uninstall
 }
