@@ -25,15 +25,18 @@ internal sealed class FileProbe(LocalServer server, Func<Wishes> wishes)
         : last is null ? "it is unknown, because the server does not answer"
         : last.File != own.Digest || last.Differences is not { } all ? "it is not applied yet"
         : all is [] ? null
-        : $"{(all.Any(each => each.IsRefused) ? "refused" : "not in force")}: "
-            + Output.Printable(string.Join(", ", all.Select(each => each.Name).Distinct()))
-            + "; \"pgraft check\" has the reasons";
+        : all.Any(each => each.IsRefused) ? Listed("refused", all.Where(each => each.IsRefused))
+        : Listed("not in force", all);
 
     public (string Status, string Body)? AnswerTo(string path) =>
         path.Split('/', 3) is not ["", "applied", .. var digest] ? null
         : WhyNot(wishes(), digest.FirstOrDefault(), AwaitRecord()) is { } reason
             ? ("503 Service Unavailable", reason)
             : ("200 OK", "the cluster is as its file says");
+
+    private static string Listed(string state, IEnumerable<Mismatch> found) =>
+        $"{state}: {Output.Printable(string.Join(", ", found.Select(m => m.Name).Distinct()))}"
+        + "; \"pgraft check\" has the reasons";
 
     private Fulfilled? AwaitRecord()
     {
