@@ -44,6 +44,7 @@ public sealed class CoverageTests
         ("ansible.md", @"sh \w+|yaml inventory|json", "ansible.sh", null),
         ("all-hosts.md", "sh (allow|restore|upgrade)", "follow.sh", null),
         ("kubernetes.md", @"sh [\w-]+", "ContainerPageTests.cs", null),
+        ("kubernetes-upgrade.md", @"sh [\w-]+", "ContainerPageTests.cs", null),
         ("major-upgrade.md", @"sh [\w-]+", "UpgradePageTests.cs", null),
     ];
 
