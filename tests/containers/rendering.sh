@@ -96,7 +96,7 @@ check_previous_chart()
     cp -R "$CHART" reused
     cp previous/values.yaml reused/
     helm template db reused --set "$ALL_KINDS" >rendered
-    has 0 'PGRAFT_(STOP_WAIT|CLIENT_ADDRESS)'
+    has 0 'PGRAFT_(STOP_WAIT|CLIENT_ADDRESS)|pooler-metrics'
     for release in db "${LONG:0:35}" "$LONG"; do
         before=$(names_and_major "$release" previous)
         diff - <(names_and_major "$release" "$CHART") <<<"$before"

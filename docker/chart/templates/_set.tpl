@@ -14,8 +14,9 @@ running pods read again, so a change of them replaces no pod.
 {{- $votes := has .kind (list "member" "witness") }}
 {{- $certificate := and $isPooler ($values.tls).secret }}
 {{- $hasInitSql := and (eq .kind "member") $values.initSql }}
-{{- /* Release 1.3 would take the variables of later releases for settings. */}}
-{{- $isCurrent := not (regexMatch `:1\.3-pg[^/]*$` $values.image) }}
+{{- $image := and $isPooler $values.pooler.image | default $values.image }}
+{{- /* Release 1.3 would take the variables of later releases for settings, and its poolers have no metrics. */}}
+{{- $isCurrent := not (regexMatch `:1\.3-pg[^/]*$` $image) }}
 {{- $waitsAtStop := and $votes $isCurrent }}
 ---
 apiVersion: apps/v1
@@ -78,7 +79,7 @@ spec:
       {{- end }}
       containers:
         - name: pgraft
-          image: {{ include "pgraft.image" (list $root (and $isPooler $values.pooler.image | default $values.image)) | quote }}
+          image: {{ include "pgraft.image" (list $root $image) | quote }}
           imagePullPolicy: {{ $values.imagePullPolicy }}
           {{- include "pgraft.containerSecurity" $root | nindent 10 }}
           resources: {{ toJson .own.resources }}
@@ -102,7 +103,7 @@ spec:
             {{- $lines = append $lines (printf "%s = %s" $setting (include "pgraft.text" (ternary (ternary 1 0 (not (not $value))) $value (kindIs "bool" $value)))) }}
             {{- end }}
             - {name: PGRAFT_POOLER_SETTINGS, value: {{ join "\n" $lines | quote }}}
-            {{- if $values.metrics.enabled }}
+            {{- if and $isCurrent $values.metrics.enabled }}
             - {name: PGRAFT_METRICS_ENABLED, value: "on"}
             - {name: PGRAFT_METRICS_ADDRESS, value: "*"}
             {{- end }}
@@ -128,7 +129,7 @@ spec:
             - {name: probes, containerPort: 7080}
             {{- if $isPooler }}
             - {name: pooler, containerPort: 6432}
-            {{- if $values.metrics.enabled }}
+            {{- if and $isCurrent $values.metrics.enabled }}
             - {name: pooler-metrics, containerPort: 9100}
             {{- end }}
             {{- end }}
