@@ -38,7 +38,7 @@ internal sealed partial class Verbs
     private ExitCode ApplyFile(ParseResult given)
     {
         string path = given.GetRequiredValue(ClusterFile);
-        var wishes = Wishes.Parse(Logins.ReadFile(path)!, path);
+        var wishes = Wishes.Parse(Logins.ReadFile(path)!, path, isStrict: true);
         var wanted = wishes.ToWanted(output) with
         {
             WhyNoRestart = given.GetValue(LeavePending) ? "--no-restart was given" : null,
@@ -48,12 +48,14 @@ internal sealed partial class Verbs
             output.Step("Ignored", $"what only containers use: {string.Join(", ", keys)}");
         }
 
-        var cluster = new FileTarget(Member(given), output, given.GetValue(Yes));
+        var server = Member(given);
+        var cluster = new FileTarget(server, output, given.GetValue(Yes));
         if (output.IsRehearsal)
         {
             return ShowDifferences([], FileComparison.Of(wanted, cluster.Read()).Differences!);
         }
 
+        using var turn = OperationTable.Applying.Begin(server, output);
         output.Proceed();
         var work = new Convergence(cluster, wanted);
         work.Run();

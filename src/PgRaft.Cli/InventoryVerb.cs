@@ -77,8 +77,9 @@ internal sealed partial class Verbs
     private ExitCode PlanInventory()
     {
         var inventory = ReadInventory();
+        string text = inventory.FileText.TrimStart('\uFEFF');
         var backups = inventory.FileName is "" ? null
-            : Wishes.Parse(inventory.FileText.TrimStart('\uFEFF'), inventory.FileName).Backups;
+            : Wishes.Parse(text, inventory.FileName, isStrict: true).Backups;
         var agenda = new InventoryPlan(inventory).Make();
         if (agenda.Begins && RepositoryPlace.Read(backups?.Repo, backups?.OptionsFile) is { } place)
         {

@@ -120,10 +120,22 @@ public sealed class ClusterFileTests
     [InlineData("{\"settings\": {\"a\": \"\uFFFD\"}}", "not in UTF-8")]
     [InlineData("{\"members\": [null]}", "must be one text")]
     [InlineData("{\"settings\": {}\n\"backups\": {}}", "line 2")]
+    [InlineData("{\"backups\": {}}", "needs \"repo\"")]
     [InlineData("null", "must be an object")]
     [InlineData("", "it is empty")]
     public void A_mistake_is_named_with_its_line(string text, string message) =>
         Assert.Contains(message, Assert.Throws<CommandException>(() => Wanted(text)).Message);
+
+    [Theory]
+    [InlineData("{\"settings\": {},\n\"settings\": {}}", "line 2: the file has \"settings\" twice")]
+    [InlineData("{\"settings\": {\"jit\": 1, \"JIT\": 0}}", "\"JIT\" twice")]
+    [InlineData("{\"login_rules\": []}", "is empty")]
+    public void A_host_refuses_what_a_container_still_has_to_take(string text, string message)
+    {
+        Assert.NotNull(Wanted(text));
+        var error = Assert.Throws<CommandException>(() => Wishes.Parse(text, "f", isStrict: true));
+        Assert.Contains(message, error.Message);
+    }
 
     [Fact]
     public void The_record_stays_readable_and_so_does_the_comment_of_release_1_3()

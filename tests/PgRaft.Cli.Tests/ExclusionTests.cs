@@ -23,7 +23,8 @@ public sealed class ExclusionTests
             (Upgrade, OperationTable.BackupEnd, true), (Joining, Joining, false),
             (Joining, NewCopy, false), (Rotation, NodeRemoval, false), (Rotation, Rotation, false),
             (OperationTable.BackupSetup, Restart, false), (Restoring, Undoing, false),
-            (Upgrade, OperationTable.Recovery, false),
+            (Upgrade, OperationTable.Recovery, false), (Applying, Applying, true),
+            (Applying, Restart, false), (Applying, OperationTable.BackupSetup, false),
         ];
         foreach (var (one, other, waits) in pairs)
         {

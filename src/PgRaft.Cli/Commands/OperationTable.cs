@@ -101,6 +101,14 @@ internal static class OperationTable
 
     public static readonly OperationKind BackupEnd = BackupSetup with { Name = "backup end" };
 
+    // Its restart and its backups have their own reservations. A run that changes nothing must not
+    // fill the history.
+    public static readonly OperationKind Applying = new("apply", Claims.File, Claims.File)
+    {
+        IsOrder = true,
+        HasOwnEvent = true,
+    };
+
     // It can take hours, so it holds nobody up. A lock on the primary's host keeps backups apart.
     // Those of the schedule are jobs, and would push all else out of the history.
     public static readonly OperationKind OneBackup = new("backup")

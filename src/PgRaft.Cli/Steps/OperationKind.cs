@@ -24,6 +24,7 @@ internal enum Claims
     Newcomer = 8,
     Secrets = 16,
     Backups = 32,
+    File = 64,
 
     /// <summary>This includes what later releases add.</summary>
     All = ~0,
@@ -70,7 +71,7 @@ internal sealed record OperationKind(
     /// at once.</summary>
     public bool HasRehearsal { get; init; } = true;
 
-    /// <summary>The leader writes its event into the history.</summary>
+    /// <summary>The leader or its parts write the events into the history.</summary>
     public bool HasOwnEvent { get; init; }
 
     /// <summary>It begins a generation, in which the old one's reservations mean nothing.</summary>

@@ -64,7 +64,8 @@ internal sealed record Fulfilled(
     /// <summary>Returns what "pgraft status" prints of <see cref="JsonOf"/>.</summary>
     public static string[] LinesOf(JsonNode? differences) =>
         differences?.As(FileJson.Default.MismatchArray) is [_, ..] all
-            ? ["", "The cluster differs from its file:", .. all.Select(each => $"  {each}")]
+            ? ["", "As last compared, the cluster differs from its file:",
+                .. all.Select(each => $"  {each}")]
             : [];
 
     public static IEnumerable<JsonNode> FindingsOf(Session session) =>

@@ -26,6 +26,9 @@ internal sealed record Mismatch(
 {
     private const int MostReasonBytes = 800;
 
+    // The server says this of one call, but the other settings are then sent without the wrong one.
+    private const string OfOneCall = "No other setting was changed either. ";
+
     [JsonIgnore]
     public Remedy Remedy { get; init; }
 
@@ -42,7 +45,7 @@ internal sealed record Mismatch(
         Remedy = Remedy.None,
         Reason = Words.OneLine(
             string.Join(". ", new[] { failure.Message, failure.Detail, failure.Hint }
-                .OfType<string>().Select(sentence => sentence.TrimEnd('.'))),
+                .OfType<string>().Select(sentence => sentence.Replace(OfOneCall, "").TrimEnd('.'))),
             MostReasonBytes),
 
         // The leader also refuses these two while the cluster has too few servers for them.

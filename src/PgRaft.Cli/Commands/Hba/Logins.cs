@@ -29,6 +29,12 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
             return null;
         }
 
+        if (Directory.Exists(path))
+        {
+            throw new CommandException(
+                ExitCode.Failed, $"\"{path}\" is a directory", "Name a file.");
+        }
+
         using var reader = new StreamReader(
             path == "-" ? Console.OpenStandardInput() : File.OpenRead(path), Encoding.UTF8);
         string text = reader.ReadToEnd();

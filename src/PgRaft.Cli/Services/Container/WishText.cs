@@ -9,7 +9,7 @@ using PgRaft.Cli.Commands;
 
 namespace PgRaft.Cli.Services;
 
-internal sealed class WishText(string text)
+internal sealed class WishText(string text, bool isStrict)
 {
     private readonly byte[] _bytes = Encoding.UTF8.GetBytes(text);
 
@@ -43,7 +43,13 @@ internal sealed class WishText(string text)
                 CheckKeys(ref reader, info, name);
                 break;
             case (JsonTypeInfoKind.Enumerable, JsonTokenType.StartArray):
-                while (reader.Read() && reader.TokenType != JsonTokenType.EndArray)
+                if (reader.Read() && reader.TokenType == JsonTokenType.EndArray && isStrict
+                    && name == "\"login_rules\"")
+                {
+                    throw Mistake(reader, $"{name} is empty; leave it out to keep the rules");
+                }
+
+                for (; reader.TokenType != JsonTokenType.EndArray; reader.Read())
                 {
                     CheckValue(ref reader, info.ElementType!, $"an entry of {name}");
                 }
@@ -68,11 +74,17 @@ internal sealed class WishText(string text)
     {
         var known = info.Properties.Where(property => property.Get is not null)
             .ToDictionary(property => property.Name, property => property.PropertyType);
+        HashSet<string> seen = [];
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
             string key = reader.GetString()!;
             var type = info.ElementType ?? known.GetValueOrDefault(key) ?? throw Mistake(
                 reader, $"{name} has no key \"{key}\", only {string.Join(", ", known.Keys)}");
+            if (!seen.Add(info.ElementType is null ? key : WantedState.NameOf(key)) && isStrict)
+            {
+                throw Mistake(reader, $"{name} has \"{key}\" twice");
+            }
+
             if (name == "\"settings\"")
             {
                 Lines[WantedState.NameOf(key)] = LineOf(reader) + 1;
@@ -82,6 +94,11 @@ internal sealed class WishText(string text)
             {
                 CheckValue(ref reader, type, $"\"{key}\"");
             }
+        }
+
+        if (info.Properties.FirstOrDefault(p => p.IsRequired && !seen.Contains(p.Name)) is { } lack)
+        {
+            throw Mistake(reader, $"{name} needs \"{lack.Name}\"");
         }
     }
 }

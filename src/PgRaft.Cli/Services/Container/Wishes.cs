@@ -76,11 +76,13 @@ internal sealed record Wishes(
 
     /// <param name="text">The contents of a file.</param>
     /// <param name="file">Its name, for a message.</param>
-    public static Wishes Parse(string text, string file)
+    /// <param name="isStrict">Also refuses a repeated key and an empty list of login rules. A
+    /// container must still start with those, as it did in release 1.3.</param>
+    public static Wishes Parse(string text, string file, bool isStrict = false)
     {
         try
         {
-            var source = new WishText(text);
+            var source = new WishText(text, isStrict);
             source.Check();
             var wishes = JsonSerializer.Deserialize(text, WishJson.Default.Wishes)!;
             (wishes.Digest, wishes.TrimmedDigest) = (DigestOf(text), DigestOf(text.Trim()));

@@ -199,7 +199,8 @@ public readonly struct OperatorOrders(
             : first.Proposal?.Restart!.Failure ?? first.Reason) is [_, ..] obstacle
             ? throw new PgraftException(
                 StatusCode.WrongState, $"no server was restarted: {obstacle}", null,
-                "See pgraft.cluster and pgraft.config_status, or restart the servers by hand.")
+                "See pgraft.cluster and pgraft.config_status, and start the members that are down. "
+                    + "A restart by hand may stop writes.")
             : LeaderOrder.Propose(
                 state, state with { Restart = plan with { IsHeld = isHeld } }, null);
     }
