@@ -1,6 +1,7 @@
 // Containers that go by Decision, among which volumes are lost, hosts restart, the wanted number
-// changes and questions get no answer. Each question is a step of its own, and a running host gets
-// a new roster late. A roster names the former hosts whose volumes exist, as the chart's does.
+// and the major version change, and questions get no answer. Each question is a step of its own,
+// and a running host gets a new roster late. A roster names the former hosts whose volumes exist,
+// as the chart's does.
 // Threading: one test. Failure: Violation says what has happened, and the seed repeats it.
 using PgRaft.Cli.Services;
 
@@ -112,8 +113,10 @@ internal sealed class ContainerSimulation
                 box.Roster = _roster;
                 break;
             case 5 when box is { IsUp: true, Contents: Contents.Member, Cluster: { } cluster }
-                && PrimaryOf(cluster) is null:
-                // An administrator runs "pgraft recover".
+                && PrimaryOf(cluster) is var primary && (primary ?? box) == box:
+                // An administrator upgrades the primary. Without one, this is a recovery, or the
+                // way back if the member has an earlier version.
+                cluster.Major = box.Major += primary is null ? 0 : 1;
                 cluster.Seats.Clear();
                 cluster.Seats[box.NodeId] = box.Host;
                 break;
@@ -184,7 +187,11 @@ internal sealed class ContainerSimulation
             PrimaryOf(found) is null ? null :
             [
                 .. found.Seats.Select(s => new Seat(s.Key, s.Value, Holder(found, s.Key) is null)),
-            ]);
+            ])
+        {
+            IsOwnDatabase = box.Major == found.Major,
+            IsSuccessor = box.Major != found.Major,
+        };
     }
 
     private void Step(Box box)
@@ -243,7 +250,7 @@ internal sealed class ContainerSimulation
         box.Next = decision.Deed switch
         {
             Deed.Begin => () => Begin(box),
-            Deed.Join or Deed.JoinAgain => () => Copy(box, cluster!),
+            Deed.Join or Deed.JoinAgain or Deed.Follow => () => Copy(box, cluster!),
             Deed.Continue => () => Add(box),
             _ => null,
         };
@@ -264,6 +271,7 @@ internal sealed class ContainerSimulation
         box.Contents = IsLost() ? Contents.Unclaimed : Contents.Member;
         if (box.Contents == Contents.Member)
         {
+            box.Major = 0;
             _clusters.Add(box.Cluster = new() { Seats = { [box.NodeId = 1] = box.Host } });
         }
     }
@@ -283,7 +291,7 @@ internal sealed class ContainerSimulation
         {
             Violation ??= seats.ContainsValue(box.Host) ? $"{box.Host} gets a second vote" : null;
             seats[box.NodeId = seats.Keys.Max() + 1] = box.Host;
-            box.Contents = Contents.Member;
+            (box.Contents, box.Major) = (Contents.Member, box.Cluster.Major);
         }
     }
 
@@ -296,6 +304,8 @@ internal sealed class ContainerSimulation
     private sealed class Group
     {
         public SortedList<int, string> Seats { get; } = [];
+
+        public int Major { get; set; }
     }
 
     private sealed class Box(string host)
@@ -313,6 +323,8 @@ internal sealed class ContainerSimulation
         public Group? Cluster { get; set; }
 
         public int NodeId { get; set; }
+
+        public int Major { get; set; }
 
         public Roster Roster { get; set; } = null!;
 
