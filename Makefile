@@ -217,6 +217,13 @@ ifdef LIBRARIES_BUILT
 CORE_OPTIONS += --no-dependencies -p:BuildProjectReferences=false
 endif
 
+# Both carry the name of the build, which in a checkout can change while their sources do not.
+BUILD_NAME := $(shell bash $(TOP)/build/version.sh 2>/dev/null)
+if_renamed = $(if $(filter-out $(BUILD_NAME),$(shell cat $(patsubst %/,%.name,$(dir $(1))) 2>/dev/null)),$(1))
+ifeq ($(filter %+unknown,$(BUILD_NAME)),)
+$(call if_renamed,$(CORE)) $(call if_renamed,$(PROGRAM)): check-dotnet
+endif
+
 # Without a .NET SDK, root can install what somebody else has built.
 $(CORE): $(CORE_SOURCES)
 $(PROGRAM): $(call sources_in,$(TOP)/src) | $(if $(LIBRARIES_BUILT),,$(CORE))
@@ -225,7 +232,7 @@ $(CORE) $(PROGRAM):
 	@$(OWNER) check
 	dotnet publish $(TOP)/src/PgRaft.$(if $(filter $(CORE),$@),Native,Cli) -c Release -r $(RID) -o $(@D) --nologo \
 	  $(CORE_OPTIONS)
-	@test -f $@ && touch $@
+	@test -f $@ && touch $@ && echo '$(BUILD_NAME)' >$(@D).name
 	@$(OWNER) give-back
 
 install: all ## install into PG_CONFIG's directories, below DESTDIR

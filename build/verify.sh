@@ -220,7 +220,7 @@ check_top_level()
     for entry in * .[!.]*; do
         case $entry in
             src | shim | tests | build | docker | docs | pgraft.control | pgraft--*.sql | Makefile | \
-                PgRaft.sln | README.md | CONTRIBUTING.md | CHANGELOG.md | LICENSE | global.json | \
+                PgRaft.sln | README.md | CONTRIBUTING.md | CHANGELOG.md | LICENSE | VERSION | global.json | \
                 artifacts | .git | .github | .ci | .editorconfig | .gitignore | .gitattributes | .dockerignore) ;;
             *)
                 git check-ignore -q "$entry" 2>/dev/null || { echo "$entry: does not belong at the top"; bad=1; }

@@ -3,7 +3,7 @@
 // Threading: one thread. Failure: none.
 using System.CommandLine;
 using System.CommandLine.Invocation;
-using System.Reflection;
+using PgRaft.Server.Hosting;
 
 namespace PgRaft.Cli;
 
@@ -52,8 +52,7 @@ internal sealed class ManPage(Dictionary<Command, string[]> examples) : Synchron
     public override int Invoke(ParseResult parseResult)
     {
         var root = parseResult.RootCommandResult.Command;
-        string version = typeof(ManPage).Assembly
-            .GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
+        string version = BuildName.Of(typeof(ManPage));
         string[] lines =
         [
             $".TH PGRAFT 1 \"\" \"pgraft {version}\" \"User Commands\"",

@@ -21,6 +21,7 @@ internal static unsafe class ConfigReader
         {
             Node = options.Node with { Database = ReadDatabase(config) },
             Debug = config->Debug != 0,
+            Build = BuildName.Of(typeof(ConfigReader)),
             Findings = ReadFindings(config),
             DatabaseDirectory = CText.Read(config->DatabaseDir),
             Answers = ReadAnswers(config),

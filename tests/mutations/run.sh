@@ -182,7 +182,7 @@ passed=0
 failed=0
 
 copy_tree() {
-    cp -r "$top"/{src,shim,build,LICENSE,Makefile,PgRaft.sln,global.json,.editorconfig} \
+    cp -r "$top"/{src,shim,build,LICENSE,VERSION,Makefile,PgRaft.sln,global.json,.editorconfig} \
         "$top"/pgraft{.control,--*.sql} "$work/"
     mkdir "$work"/{tests,guards,logs,passed}
     cp -r "$top/tests/Directory.Build.props" "$top"/tests/PgRaft.* "$top/tests/abi" "$work/tests/"

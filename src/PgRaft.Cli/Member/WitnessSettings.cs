@@ -2,7 +2,6 @@
 // a leader. These are kept in a second file, because some are needed before the log has been read.
 // Threading: one thread. Failure: CommandException or PgraftException for its own file. If it would
 // not start with the cluster's values, they are left out, with a warning.
-using System.Reflection;
 using PgRaft.Cli.Host;
 using PgRaft.Core;
 using PgRaft.Server.Hosting;
@@ -65,9 +64,12 @@ internal sealed class WitnessSettings(LocalServer witness)
     private HostOptions OptionsOf(Dictionary<string, string> values)
     {
         var settings = new NodeSettings(values);
-        string version = typeof(WitnessSettings).Assembly
-            .GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
-        var options = settings.ToOptions(witness.RaftDirectory, version) with { IsWitness = true };
+        string build = BuildName.Of(typeof(WitnessSettings));
+        var options = settings.ToOptions(witness.RaftDirectory, BuildName.ReleaseOf(build)) with
+        {
+            IsWitness = true,
+            Build = build,
+        };
         return settings.Unused.FirstOrDefault() is { } name
             ? throw new CommandException(
                 ExitCode.Failed, $"a witness has no setting {name}", $"Correct {OwnFile}.")

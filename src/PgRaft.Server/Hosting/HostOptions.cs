@@ -27,6 +27,9 @@ internal sealed record HostOptions
     /// <summary>It is a member of a managed database, and has no server.</summary>
     public bool IsWitness { get; init; }
 
+    /// <summary>See <see cref="BuildName"/>; null = not known.</summary>
+    public string? Build { get; init; }
+
     public HttpOptions Http { get; init; } = HttpOptions.Off;
 
     /// <summary>What the shim has to say of the settings.</summary>
