@@ -321,14 +321,17 @@ END
 $$;
 COMMENT ON FUNCTION pgraft.allow_backup(boolean) IS 'lets pgBackRest work as the members'' role, or ends that';
 
-CREATE FUNCTION pgraft.get_host_settings() RETURNS json
-	LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-	SELECT pgraft.require_member();
+-- A new server also learns which values of pgraft.conf the cluster's settings hide.  This function has only
+-- its caller's rights, and reads none of the cluster's secrets itself.
+
+CREATE FUNCTION pgraft.describe_host(rotation json, secret text, passfile text, authority text, authority_key text)
+	RETURNS json LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT json_build_object(
+		'rotation', rotation,
 		'cluster', current_setting('pgraft.cluster_id'),
 		'system_id', (SELECT system_identifier::text FROM pg_control_system()),
 		'major', current_setting('server_version_num')::integer / 10000,
-		'secret', '', 'passfile', '', 'authority', '', 'authority_key', NULL,
+		'secret', secret, 'passfile', passfile, 'authority', authority, 'authority_key', authority_key,
 		'hba', translate(encode(pg_read_binary_file(current_setting('hba_file')), 'base64'), E'\n', ''),
 		'ident', translate(encode(pg_read_binary_file(
 			current_setting('ident_file'), 0, (pg_stat_file(current_setting('ident_file'), true)).size, true), 'base64'), E'\n', ''),
@@ -346,15 +349,21 @@ CREATE FUNCTION pgraft.get_host_settings() RETURNS json
 					'max_locks_per_transaction', 'wal_level', 'listen_addresses', 'port')) every
 			ORDER BY name, seqno DESC NULLS FIRST) last));
 $$;
-COMMENT ON FUNCTION pgraft.get_host_settings() IS 'what pgraft.enroll() gives, without the secrets';
+COMMENT ON FUNCTION pgraft.describe_host(json, text, text, text, text) IS
+	'this server''s settings and login rules, with the given secrets';
+REVOKE ALL ON FUNCTION pgraft.describe_host(json, text, text, text, text) FROM PUBLIC;
 
--- A new server also learns which values of pgraft.conf the cluster's settings hide.
+CREATE FUNCTION pgraft.get_host_settings() RETURNS json
+	LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+	SELECT pgraft.require_member();
+	SELECT pgraft.describe_host(NULL::json, ''::text, ''::text, ''::text, NULL::text);
+$$;
+COMMENT ON FUNCTION pgraft.get_host_settings() IS 'what pgraft.enroll() gives, without the secrets';
 
 CREATE OR REPLACE FUNCTION pgraft.enroll() RETURNS json
 	LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	secret_file text := current_setting('pgraft.cluster_secret_file');
-	ident_file text := current_setting('ident_file');
 	rotation_file text := regexp_replace(secret_file, '[^/]*$', 'rotation/secrets.json');
 	passfile text := pg_read_file(regexp_replace(secret_file, '[^/]*$', 'pgpass'));
 	rotation json;
@@ -369,31 +378,9 @@ BEGIN
 				HINT = 'Finish "pgraft rotate" first, and use a new token.';
 		END IF;
 	END IF;
-	RETURN json_build_object(
-		'rotation', rotation,
-		'cluster', current_setting('pgraft.cluster_id'),
-		'system_id', (SELECT system_identifier::text FROM pg_control_system()),
-		'major', current_setting('server_version_num')::integer / 10000,
-		'secret', pg_read_file(secret_file),
-		'passfile', passfile,
-		'authority', pg_read_file(current_setting('pgraft.tls_ca_file')),
-		'authority_key', pg_read_file(nullif(current_setting('pgraft.tls_ca_key_file'), '')),
-		'hba', translate(encode(pg_read_binary_file(current_setting('hba_file')), 'base64'), E'\n', ''),
-		'ident', translate(encode(pg_read_binary_file(
-			ident_file, 0, (pg_stat_file(ident_file, true)).size, true), 'base64'), E'\n', ''),
-		'overrides', ARRAY(SELECT DISTINCT lower(name) FROM pg_file_settings
-			WHERE name IS NOT NULL AND sourcefile LIKE '%/pgraft.conf'),
-		'hidden', (SELECT json_object_agg(lower(name), setting ORDER BY seqno) FROM pg_file_settings
-			WHERE sourcefile LIKE '%/pgraft.conf'
-				AND lower(name) = ANY (string_to_array(current_setting('pgraft.shared_settings', true), ', '))),
-		'settings', (SELECT json_object_agg(name, setting) FROM (
-			SELECT DISTINCT ON (name) name, setting FROM (
-				SELECT lower(name) AS name, setting, seqno FROM pg_file_settings WHERE name IS NOT NULL
-				UNION ALL
-				SELECT name, setting, NULL FROM pg_settings WHERE name IN ('max_connections',
-					'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions',
-					'max_locks_per_transaction', 'wal_level', 'listen_addresses', 'port')) every
-			ORDER BY name, seqno DESC NULLS FIRST) last));
+	RETURN pgraft.describe_host(rotation, pg_read_file(secret_file), passfile,
+		pg_read_file(current_setting('pgraft.tls_ca_file')),
+		pg_read_file(nullif(current_setting('pgraft.tls_ca_key_file'), '')));
 END
 $$;
 
@@ -469,6 +456,14 @@ CREATE FUNCTION pgraft.get_generation() RETURNS text
 COMMENT ON FUNCTION pgraft.get_generation() IS
 	'the identity that a recovery, a restore or a major upgrade gives the cluster';
 GRANT EXECUTE ON FUNCTION pgraft.get_generation() TO PUBLIC;
+
+-- Builds
+
+CREATE FUNCTION pgraft.get_builds() RETURNS TABLE (node_id integer, build text)
+	AS 'MODULE_PATHNAME', 'pgraft_get_builds' LANGUAGE C VOLATILE STRICT;
+COMMENT ON FUNCTION pgraft.get_builds() IS 'the version and the commit that each member runs';
+REVOKE ALL ON FUNCTION pgraft.get_builds() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgraft.get_builds() TO pgraft_monitor;
 
 -- Poolers
 

@@ -72,7 +72,8 @@ typedef enum PgraftRequestCode
 	PGRAFT_REQ_READ_INSPECTION = 64,
 	PGRAFT_REQ_RECORDS = 65,
 	PGRAFT_REQ_SET_RECORD = 66,
-	PGRAFT_REQ_GENERATION = 67
+	PGRAFT_REQ_GENERATION = 67,
+	PGRAFT_REQ_BUILDS = 68
 } PgraftRequestCode;
 
 /* Type tags of values in requests and responses. */

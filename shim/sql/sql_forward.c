@@ -173,6 +173,7 @@ FUNCTION(pgraft_get_failover, GET_FAILOVER, READS, "get the rules of failover", 
 FUNCTION(pgraft_get_failover_state, GET_FAILOVER, READS, "get the rules of failover", ROWS(11), TAKES(VALUE(ALWAYS_TRUE)))
 FUNCTION(pgraft_get_failover_history, FAILOVER_HISTORY, READS, "get the history of the database", ROWS(11), .has_remarks = true)
 FUNCTION(pgraft_get_zones, ZONES, READS, "get the zones", ROWS(2))
+FUNCTION(pgraft_get_builds, BUILDS, READS, "get the builds", ROWS(2))
 FUNCTION(pgraft_get_login_rules_status, LOGIN_RULES_STATUS, READS, "get the state of the login rules", ROWS(3), .has_remarks = true)
 FUNCTION(pgraft_detach, DETACH, WRITES, "detach this server", RETURNS(BOOL))
 

@@ -9,7 +9,7 @@ public sealed class ReplicaTests : ProgramTest
     {
         var (first, invitation) = await NewClusterAsync();
         var (replica, delayed) = (await NewSiteAsync(), await NewSiteAsync());
-        string[] join = [.. replica.Join(invitation), "--replica"];
+        string[] join = [.. replica.Join(invitation), "--zone", "far", "--replica"];
         await replica.ExpectAsync(2, "Give --replica", [.. join[..^1], "--delay", "1h"]);
         await replica.ExpectAsync(2, "cannot be a read replica", [.. join, "--witness"]);
 
@@ -25,6 +25,8 @@ public sealed class ReplicaTests : ProgramTest
         Assert.Equal("1", await delayed.SqlAsync("SELECT max(i) FROM t"));
         Assert.Equal("1", await first.SqlAsync("SELECT count(*) FROM pgraft.nodes"));
         Assert.Matches(@"\n2 .*replica", await replica.ExpectAsync(6, "node 1 takes", "status"));
+        await first.AwaitAsync(6, "\n2     far ", "status");
+        await replica.AwaitAsync(6, "\n2     far ", "status");
         Assert.Single((await first.ExpectAsync(0, "", "uri")).Split(','));
         Assert.Equal(2, (await first.ExpectAsync(0, "", "uri", "--standby")).Split(',').Length);
         await replica.ExpectAsync(0, "follows with a new copy", "reinit", "--yes");

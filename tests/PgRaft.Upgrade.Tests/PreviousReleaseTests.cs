@@ -29,6 +29,7 @@ public sealed class PreviousReleaseTests : ServerTest
         await UpgradeAsync(cluster, load, third);
         await third.ExecuteAsync("SET pgraft.read_consistency = current; TABLE probe");
         await RunAsync(third, "takes writes", "status");
+        await RunAsync(third, "1.3+unknown", "status");
         await SetAsync(cluster, third, leader: second, "in force");
         await FailOverAsync(cluster, load, primary: third, leader: first);
         await UpgradeAsync(cluster, load, second);

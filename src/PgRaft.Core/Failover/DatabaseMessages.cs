@@ -204,6 +204,9 @@ public sealed record DatabaseReport
     /// <summary>The member cannot finish its turn, and this disk hangs. Such a report has no other
     /// content, and only explains the member's silence.</summary>
     public string? BlockedBy { get; init; }
+
+    /// <summary>The build that the member runs, such as 1.4.0+6050761e.</summary>
+    public string? Build { get; init; }
 }
 
 /// <summary>How far a member gets with another's server; the numbers are those of PgraftReach in
@@ -337,6 +340,13 @@ public sealed record DatabaseRow(
 
     /// <summary>See <see cref="DatabaseReport.RaftPort"/>.</summary>
     public int RaftPort { get; init; }
+
+    /// <summary>See <see cref="DatabaseReport.Build"/>; null = not known now.</summary>
+    public string? Build { get; init; }
+
+    /// <summary>The zone of a read replica, as last heard. Those of members are part of the
+    /// replicated state.</summary>
+    public string? Zone { get; init; }
 
     internal static DatabaseRow OfUnheard(int nodeId, string role, Coded note) =>
         new(nodeId, role, null, null, null, null, null, note.Text, NoteCode: note.Code);

@@ -46,6 +46,9 @@ internal sealed class DatabaseLeader(
 
     public bool IsReplica => Kind == MemberKind.Replica;
 
+    /// <summary>The build that this node runs, which each of its reports names.</summary>
+    public string? Build { get; init; }
+
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -100,6 +103,7 @@ internal sealed class DatabaseLeader(
     /// </summary>
     public async ValueTask<DatabaseAnswer> AskAsync(DatabaseReport report, CancellationToken token)
     {
+        report = report with { Build = Build };
         if (replica is not null)
         {
             return await replica.AskAsync(report, token).ConfigureAwait(false);

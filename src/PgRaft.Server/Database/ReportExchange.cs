@@ -96,6 +96,7 @@ internal static class ReportExchange
                     })
                     .ToArray(),
                 ApiUrl = OneLine(report.ApiUrl),
+                Build = OneLine(report.Build),
                 ReplacedBy = report.ReplacedBy is { } newer
                     ? newer with { Host = OneLine(newer.Host) ?? "" }
                     : null,

@@ -102,7 +102,8 @@ internal sealed class NodeHost : IAsyncDisposable
             if (_stopping.IsCancellationRequested)
                 return;
             _logger.Starting(
-                _options.Node.Self.NodeId, _options.Node.ClusterId, _options.Node.Version);
+                _options.Node.Self.NodeId, _options.Node.ClusterId,
+                _options.Build ?? _options.Node.Version);
             lock (_reloading)
                 _http.Apply(_latest.Http);
             await StartPartsAsync().ConfigureAwait(false);
@@ -207,7 +208,10 @@ internal sealed class NodeHost : IAsyncDisposable
         _heavy = new HeavyWork();
         _databaseLeader = new DatabaseLeader(
             node, _state, _logger,
-            _options.Node.IsReplica ? new ReplicaLink(node.AskMemberAsync, _options.Node) : null);
+            _options.Node.IsReplica ? new ReplicaLink(node.AskMemberAsync, _options.Node) : null)
+        {
+            Build = _options.Build,
+        };
         var dispatcher = CreateDispatcher(node, _watch, _heavy, _databaseLeader);
         node.ForwardHandler = dispatcher.ExecuteForwardedAsync;
         _publisher.Attach(node);

@@ -60,7 +60,7 @@ internal static class DatabaseStatusJson
             json.WriteString("address", row.Address);
             json.WriteString("note", row.Note);
             json.WriteString("note_code", row.NoteCode);
-            json.WriteString("zone", database.State.ZoneOf(row.NodeId));
+            json.WriteString("zone", database.State.ZoneOf(row.NodeId) ?? row.Zone);
             json.WriteEndObject();
         }
 

@@ -64,4 +64,5 @@ internal enum RequestCode
     Records = 65,
     SetRecord = 66,
     Generation = 67,
+    Builds = 68,
 }

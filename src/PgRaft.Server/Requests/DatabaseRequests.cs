@@ -158,9 +158,25 @@ internal sealed class DatabaseRequests(
     {
         context.Arguments(0).End();
         response.Rows(2);
-        foreach (var (nodeId, zone) in leader.State?.Zones ?? [])
+        var replicas = (member()?.View?.LastRows ?? []).Where(row => row.Zone is not null)
+            .Select(row => new MemberZone(row.NodeId, row.Zone!));
+        foreach (var (nodeId, zone) in (leader.State?.Zones ?? []).UnionBy(replicas, z => z.NodeId))
         {
             response.Int32(nodeId).Text(zone);
+        }
+
+        return ValueTask.CompletedTask;
+    }
+
+    /// <summary>Without a leader, a member knows only its own.</summary>
+    public ValueTask GetBuildsAsync(RequestContext context, ResponseBuilder response)
+    {
+        context.Arguments(0).End();
+        response.Rows(2);
+        var view = member()?.View;
+        foreach (var row in view?.Members ?? [])
+        {
+            response.Int32(row.NodeId).Text(row.NodeId == view!.SelfId ? leader.Build : row.Build);
         }
 
         return ValueTask.CompletedTask;

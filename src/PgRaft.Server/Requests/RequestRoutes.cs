@@ -81,6 +81,7 @@ internal sealed record RequestRoutes(
         [RequestCode.WhyNeeded] = new(h => h.Database.GetWhyNeededAsync, Forwardable),
         [RequestCode.Zones] = new(h => h.Database.GetZonesAsync),
         [RequestCode.Generation] = new(h => h.Database.GetGenerationAsync),
+        [RequestCode.Builds] = new(h => h.Database.GetBuildsAsync),
         [RequestCode.SetConfig] = new(h => h.Settings.SetAsync, Write | Forwardable),
         [RequestCode.Config] = new(h => h.Settings.GetAsync, Forwardable),
         [RequestCode.ConfigStatus] = new(h => h.Settings.GetStatusAsync, Forwardable),

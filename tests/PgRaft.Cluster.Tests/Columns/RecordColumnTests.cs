@@ -17,6 +17,7 @@ public sealed class RecordColumnTests : ServerTest
     [Fact]
     [ValuesOf("pgraft.get_records", "name", "value", "revision", "changed_at")]
     [ValuesOf("pgraft.get_generation")]
+    [ValuesOf("pgraft.get_builds", "node_id", "build")]
     public async Task A_standby_sets_a_record_that_all_read_and_no_log_entry_shows()
     {
         var cluster = await ManagedCluster.StartAsync();
@@ -48,9 +49,18 @@ public sealed class RecordColumnTests : ServerTest
 
         var generation = await first.RowsAsync("SELECT pgraft.get_generation()");
         Assert.Matches("^0-[0-9a-f]{16}$", generation[0]);
+        string build = third.Log().Split("is starting, pgraft ")[1].Split('\n')[0];
+        await AwaitBuildsAsync(third, $"1|{build}", $"2|{build}", $"3|{build}");
         await second.KillAsync();
         await first.KillAsync();
         Assert.Equal(generation, await third.RowsAsync("SELECT pgraft.get_generation()"));
         Assert.Equal(expected, await third.RowsAsync($"{Read}('t/')"));
+        await AwaitBuildsAsync(third, $"3|{build}");
     }
+
+    private static async Task AwaitBuildsAsync(TestServer server, params string[] expected) =>
+        await Poll.UntilAsync(
+            "the builds are those of the running members",
+            () => server.RowsAsync("SELECT * FROM pgraft.get_builds() ORDER BY node_id"),
+            rows => rows.SequenceEqual(expected));
 }

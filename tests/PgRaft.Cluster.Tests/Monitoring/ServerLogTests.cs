@@ -40,7 +40,9 @@ public sealed class ServerLogTests : ServerTest
         AssertDocumented(cluster);
         AssertHas(first, Life);
         Assert.All(others, s => AssertHas(s, FollowersLife));
-        AssertSays(first, 2000, "server: node 1 of cluster test-cluster is starting, pgraft 1.4");
+        Assert.Matches(
+            @"\[2000\] server: node 1 of cluster test-cluster is starting, pgraft 1\.4\.\d+\+\w",
+            first.Log());
         AssertSays(first, 101, $"raft: node 1 started, listening on 127.0.0.1:{first.RaftPort} for "
             + "peers that connect to 127.0.0.1, term 0, log up to index 0");
         AssertSays(first, 121, "raft: cluster \"test-cluster\" created by node 1");

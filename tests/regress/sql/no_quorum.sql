@@ -60,6 +60,7 @@ INSERT INTO test.calls (call) VALUES
 	('pgraft.get_warmth()'), ('pgraft.hurry_warming(''1 s'')'),
 	('1; CALL pgraft.pooler_wait()'), ('pgraft.hear_pooler(''starting'', true)'),
 	('pgraft.get_records()'), ('pgraft.set_record(''name'', 0, ''value'')'), ('pgraft.get_generation()'),
+	('pgraft.get_builds()'),
 	('pgraft.change_login_rules(''load'', NULL, NULL, NULL)'), ('pgraft.get_login_rules()'),
 	('pgraft.get_login_rules_status()'), ('pgraft_add_login_rule(NULL)'), ('pgraft.inspect_host()'),
 	('pgraft.run_program(''none'', '''')'), ('pgraft.read_state()'),

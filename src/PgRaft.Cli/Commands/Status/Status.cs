@@ -86,6 +86,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 status["old_data"] = AsideReport.Read(session, status);
                 status["file_differences"] = Fulfilled.JsonOf(Fulfilled.Read(session).Differences);
                 Warmth.AddTo(status["members"]!.AsArray(), cluster, session);
+                Builds.AddTo(status["members"]!.AsArray(), session);
             }
         }
         catch (CommandException e)
@@ -168,7 +169,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         return members;
     }
 
-    private static string TextOf(JsonObject status)
+    public static string TextOf(JsonObject status)
     {
         List<string> lines =
             [$"{status["cluster"] ?? "pgraft"}: {status["state"]}: {status["reason"]}"];
@@ -190,7 +191,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                 members, ("NODE", m => m["node_id"]), ("ZONE", m => m["zone"]),
                 ("ADDRESS", m => m["address"] ?? m["host"]), ("ROLE", m => m["role"]),
                 ("COMMITS", m => m["sync"]), ("LAG", LagOf), ("WARM", Warmth.TextOf),
-                ("NOTE", m => m["note"])));
+                ("BUILD", m => Builds.TextOf(m, members)), ("NOTE", m => m["note"])));
             lines.AddRange(Warmth.LinesOf(members));
         }
 

@@ -31,12 +31,13 @@ public static class MemberRows
 
     /// <summary>A member's row. That of the primary also says what the leader waits for.</summary>
     public static DatabaseRow Of(LeaderState leader, FailoverState state, int nodeId, long nowMs) =>
-        leader.Reports[nodeId]?.Report is { HostName: { } name } last
-            ? RowOf(leader, state, nodeId, nowMs) with
-            {
-                Alias = $"{name}:{last.Port.ToString(CultureInfo.InvariantCulture)}",
-            }
-            : RowOf(leader, state, nodeId, nowMs);
+        RowOf(leader, state, nodeId, nowMs) with
+        {
+            Alias = leader.Reports[nodeId]?.Report is { HostName: { } name } last
+                ? $"{name}:{last.Port.ToString(CultureInfo.InvariantCulture)}"
+                : null,
+            Build = leader.Reports.Recent(state, nodeId, nowMs)?.Build,
+        };
 
     /// <summary>The rows of the read replicas; null = there are none.</summary>
     public static DatabaseRow[]? OfReplicas(LeaderState leader, FailoverState state, long nowMs)

@@ -77,7 +77,10 @@ internal sealed class ReplicaReports
     {
         if (Recent(state, nodeId, nowMs) is not { } report)
         {
-            return DatabaseRow.OfUnheard(nodeId, MemberRows.Replica, MemberRows.Silent);
+            return DatabaseRow.OfUnheard(nodeId, MemberRows.Replica, MemberRows.Silent) with
+            {
+                Zone = _heard.TryGetValue(nodeId, out var last) ? last.Report.Zone : null,
+            };
         }
 
         bool getsWal = report.GetsWal && report.Epoch == state.Epoch;
@@ -92,6 +95,8 @@ internal sealed class ReplicaReports
             note?.Text, report.ApiUrl, note?.Code)
         {
             RaftPort = report.RaftPort,
+            Build = report.Build,
+            Zone = report.Zone,
         };
     }
 
