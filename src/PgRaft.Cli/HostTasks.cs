@@ -93,6 +93,7 @@ internal sealed class HostTasks(LocalServer server, TaskSettings settings)
         HostNeeds.DamageTask =>
             new(Minute, _ => new HostNeeds(server).FindDamage(settings.MemberDirectory)),
         SiteHost.Task => new(Minute, new SiteHost(server, _output).Answer),
+        ReportedHost.Task => new(Minute, request => ReportedHost.Answer(server, request)),
         "seal-plan" => new(Minute, row => PlanRecord.TextOfRow(row, PlanKeys.In(server.Home))),
         RotatingHost.Task => new(5 * Minute, AdvanceRotation),
         HostTrial.TryTask or HostTrial.SaveTask =>

@@ -150,6 +150,7 @@ internal sealed partial class Verbs(Output output)
         Verb(
             "history", "List changes of the primary, of the rules and of maintenance.", [],
             g => new Views(Cluster(g), output).History(), "history"),
+        ReportVerb(),
         Verb(
             "uri", "Print a connection string that finds the primary, for libpq or another driver.",
             [Database, Standby, ClientString.For, ClientString.Direct, ClientString.Whole],

@@ -28,6 +28,11 @@ public sealed class WitnessTests : ProgramTest
         Assert.Equal(2, (await first.ExpectAsync(0, "", "uri")).Split(',').Length);
         await first.ExpectAsync(3, "It is a witness", "switchover", "--to", "3");
         await witness.ExpectAsync(3, "runs already", "witness");
+        await Poll.UntilAsync(
+            "the witness tells its build",
+            () => first.SqlAsync("SELECT count(build) FROM pgraft.get_builds()"), n => n == "3");
+        Assert.DoesNotContain("log.txt", await witness.ExpectAsync(
+            0, "The report is in", "report", "--output", $"{witness.Root}/report.tar.gz"));
         await first.SqlAsync("INSERT INTO t VALUES (2)");
         await first.CrashAsync();
         await second.AwaitAsync(6, "node 2 takes writes", "status");

@@ -27,6 +27,7 @@ public sealed class CoverageTests
         ("connect.md", "sh haproxy", "ProxyTests.cs", null),
         ("connect.md", "sh kernel", "DriverTests.cs", "4 >/proc/sys/net/ipv4/tcp_retries2"),
         ("backups.md", "sh bucket", "BucketBackupTests.cs", null),
+        ("bug-report.md", "sh report", "ReportTests.cs", null),
         ("cluster-file.md", "json", "ApplyTests.cs", null),
         ("security.md", "sh host", "HostBlockTests.cs", null),
         ("drills.md", "sh host", "HostBlockTests.cs", null),

@@ -1,0 +1,33 @@
+// The verb that collects what a bug report needs.
+// Threading: one thread. Failure: CommandException.
+using System.CommandLine;
+using PgRaft.Cli.Commands;
+using PgRaft.Cli.Host;
+using static PgRaft.Cli.Member.Options;
+
+namespace PgRaft.Cli;
+
+internal sealed partial class Verbs
+{
+    private Command ReportVerb() => Verb(
+        "report", "Write an archive for a bug report, from all members that answer.",
+        [Report.Target, Report.Log, Report.Limit], WriteReport,
+        "report", "report --output /tmp/report.tar.gz --log saved.log");
+
+    // The log is the caller's file, so it is read before root becomes the server's user.
+    private ExitCode WriteReport(ParseResult given)
+    {
+        string? directory = given.GetValue(DataDirectory);
+        var service = OwnService.Meant(directory);
+        var limit = Duration.Parse(given.GetValue(Report.Limit) ?? Report.UsualLimit);
+        string path = Path.GetFullPath(given.GetValue(Report.Target) is [_, ..] named
+            ? named
+            : $"pgraft-report-{DateTime.UtcNow:yyyyMMdd-HHmmss}.tar.gz");
+        string? log = given.GetValue(Report.Log) is [_, ..] file
+            ? ReportedLog.Read([file], isOfService: service is not null)
+            : null;
+        var server = service?.Find(directory ?? Environment.GetEnvironmentVariable("PGDATA"))
+            ?? Server(given);
+        return new Report(server, limit, output).Write(path, log);
+    }
+}
