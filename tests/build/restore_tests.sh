@@ -19,3 +19,24 @@ XML
     succeed env NUGET_ENHANCED_MAX_NETWORK_TRY_COUNT=1 dotnet restore tree/src/PgRaft.Core
     [[ $output == *"warning NU1900"* ]] || fail "nothing was asked for"
 }
+
+# name/version, content hash: what NuGet writes for that package, beside the tools of a later SDK.
+write_assets()
+{
+    printf '"%s": {\n  "sha512": "%s"\n},\n' "$1" "$2" Microsoft.NET.ILLink.Tasks/10.0.99 a \
+        runtime.linux-arm64.Microsoft.DotNet.ILCompiler/10.0.99 b >assets.json
+}
+
+test_the_lock_refuses_another_package_but_not_another_sdk()
+{
+    local name version hash
+    read -r name version hash < <(tail -n 1 "$PGRAFT_ROOT/build/packages.lock")
+    write_assets "$name/$version" "$hash"
+    succeed "$PGRAFT_ROOT/build/lock.sh" assets.json
+    write_assets "$name/$version" "x$hash"
+    refuse "$name $version x" "$PGRAFT_ROOT/build/lock.sh" assets.json
+    write_assets "$name/99.0.0" "$hash"
+    refuse 'build/lock.sh --update' "$PGRAFT_ROOT/build/lock.sh" assets.json
+    echo '{}' >assets.json
+    refuse 'names no package' "$PGRAFT_ROOT/build/lock.sh" assets.json
+}
