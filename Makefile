@@ -95,7 +95,7 @@ THIS_FILE := $(strip $(if $(MAKEFILES),$(lastword $(MAKEFILE_LIST)),$(MAKEFILE_L
 .PHONY: help
 help: ## list the targets
 	@file='$(subst ','\'',$(THIS_FILE))'; sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/  \1\t\2/p' \
-	  "$$file" "$${file%Makefile}build/packages.mk" | expand -t 16
+	  "$$file" "$${file%Makefile}build/packages.mk" | expand -t 19
 	@echo "Variables: PG_CONFIG (default pg_config), DESTDIR, prefix, KEEP=1 for demo and fault-runs, TIER for test,"
 	@echo "  SECONDS, SEED, NODES, OPTIONS for chaos"
 
@@ -182,7 +182,7 @@ GIVE_BACK = ; status=$$?; $(OWNER) give-back; exit $$status
 
 .DEFAULT_GOAL := all
 .PHONY: all shim core program install uninstall setup stage demo test test-all test-release test-long chaos \
-	fault-runs mutations pictures verify fix bench clean distclean give-back check-headers check-dotnet
+	test-everything fault-runs mutations pictures verify fix bench clean distclean give-back check-headers check-dotnet
 
 all: shim core $(if $(NEXT),,$(if $(PROGRAM_DIR),program)) ## build the shim, the core and, unless WITHOUT_PROGRAM=1, the program
 
@@ -247,9 +247,14 @@ setup: ## install what is missing: PostgreSQL, headers, compiler
 stage: all ## private copy of PostgreSQL with pgraft, under artifacts/stage
 	@$(TOP)/build/stage.sh$(GIVE_BACK)
 
-# all and stage run in a second make, which sees what setup has installed.
+# target, what it is: a second make, which sees what setup has installed.  Only a failure shows its output.
+build_quietly = echo 'Building $(2)'; output=$$($(MAKE) -s --no-print-directory -f $(TOP)/Makefile $(1) 2>&1) || \
+	{ printf '%s\n' "$$output" >&2; exit 1; }
+
 demo: setup ## show three servers elect, replicate and fail over (KEEP=1 leaves them up)
-	@$(MAKE) --no-print-directory -f $(TOP)/Makefile all
+	+@$(call build_quietly,shim,the extension (1 of 3))
+	+@$(call build_quietly,core,its core (2 of 3; a few minutes the first time))
+	+@$(call build_quietly,program,the program pgraft (3 of 3; a few minutes the first time))
 	@$(TOP)/build/demo.sh$(GIVE_BACK)
 
 # The scripts read TIER from the environment, where make puts it.
@@ -267,6 +272,9 @@ test-release: ## before a release: rarer cases, and more seeds, sizes, versions 
 
 test-long: ## limits on time, and tests that take minutes each: idle memory and CPU, twenty failovers and starts, frozen leaders, large states, ten minutes of load at each distance and while members change, a power failure at every sync, bad disks and links; not fault-runs
 	$(call run_tests,long)
+
+test-everything: ## every tier on this commit, as root, for many hours; continues where it was stopped (PARTS="hosts year")
+	@$(TOP)/build/test-everything.sh $(PARTS)$(GIVE_BACK)
 
 mutations: check-dotnet ## take the guards out one by one; each must be missed by a test
 	@$(TOP)/tests/mutations/run.sh

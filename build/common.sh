@@ -125,6 +125,16 @@ stage_bindir()
     printf '%s%s\n' "$PGRAFT_STAGE" "$("$PG_CONFIG" --bindir)"
 }
 
+# Prints the commit, and fails unless the tree is exactly that commit.
+clean_commit()
+{
+    local changes
+    [ -e "$PGRAFT_ROOT/.git" ] || die "this needs a commit, and $PGRAFT_ROOT is not a git checkout"
+    changes=$(git -C "$PGRAFT_ROOT" status --porcelain) || exit
+    [ -z "$changes" ] || die "these changes are not committed; commit or stash them:"$'\n'"$changes"
+    git -C "$PGRAFT_ROOT" rev-parse HEAD
+}
+
 # The time of the commit, which all files of a source archive have.
 source_time()
 {

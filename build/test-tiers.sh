@@ -116,3 +116,10 @@ options_for_listed()
 {
     listed_tests "$2" | sed "s/.*/$1\n*.&*/"
 }
+
+# log: how many of its skipped tests have a good reason.  The first two reasons are of tests for another
+# version of PostgreSQL.  The third is of a test that needs an image in Docker, which no tier builds.
+expected_skips()
+{
+    grep -acE "standbys decode from 16 on|it can be the standby's own|Docker has no pgraft:" "$1" || :
+}

@@ -71,3 +71,16 @@ test_an_sdk_that_does_not_run_is_not_called_installed()
     (cd mirror && sha512sum -- */*) >tree/build/dotnet-sdk.sha512
     refuse 'does not run here: no libstdc++' make -C tree setup
 }
+
+test_the_demo_names_its_steps_and_shows_the_compiler_only_when_that_fails()
+{
+    make_built_tree
+    ln -sf /bin/true tree/build/setup.sh
+    printf '#!/bin/sh\necho the demo runs\n' >tree/build/demo.sh
+    rm tree/artifacts/shim/*/pgraft.so
+    succeed make --no-print-directory -C tree demo
+    [ "$(grep -v '^Building ' <<<"$output")" = 'the demo runs' ] || fail "it shows more than its steps"
+    echo '#error a mistake' >tree/shim/shared/answers.c
+    refuse 'a mistake' make -C tree demo
+    [[ $output != *'the demo runs'* ]] || fail "it has continued"
+}

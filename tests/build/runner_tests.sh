@@ -98,6 +98,7 @@ test_ci_fails_if_a_test_is_skipped_because_the_machine_lacks_something()
 {
     local -a run=(env "PATH=$PWD/bin:$PATH" tree/.ci/run)
     install -D "$PGRAFT_ROOT/.ci/run" tree/.ci/run
+    install -D -t tree/build "$PGRAFT_ROOT/build/test-tiers.sh"
     stand_in bin/make "cat '$PWD/printed'"
     printf '%s\n' 'A [SKIP]' '  standbys decode from 16 on' '1 passed, 0 failed, 1 skipped' >printed
     succeed "${run[@]}"
