@@ -50,7 +50,7 @@ function path_of(target,    folder) {
         folder = ""
     }
     target = target == "" ? FILENAME : folder target
-    while (sub(/[a-z]+\/\.\.\//, "", target)) {
+    while (sub(/\.?[a-z]+\/\.\.\//, "", target)) {
         continue
     }
     return target

@@ -12,15 +12,11 @@
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/build/tools.sh"
 
 readonly OUTPUT=$PGRAFT_ROOT/artifacts/deb
 readonly BUILD_TREE=$OUTPUT/build/pgraft
 readonly LOG=$OUTPUT/build.log
-
-is_installed()
-{
-    [ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
-}
 
 installed_majors()
 {
@@ -30,17 +26,12 @@ installed_majors()
 
 install_missing_tools()
 {
-    local package major
-    local -a missing=()
-    for package in build-essential debhelper postgresql-server-dev-all zlib1g-dev lintian; do
-        is_installed "$package" || missing+=("$package")
-    done
+    local major
+    local -a headers=()
     for major in $PG_SUPPORTED_VERSIONS; do
-        is_installed "postgresql-server-dev-$major" || missing+=("postgresql-server-dev-$major")
+        headers+=("postgresql-server-dev-$major")
     done
-    [ ${#missing[@]} -gt 0 ] || return 0
-    update_lists
-    install_packages "${missing[@]}"
+    ensure_packages build-essential debhelper postgresql-server-dev-all zlib1g-dev lintian "${headers[@]}"
 }
 
 # With the time in the revision, packages of a newer commit are an upgrade to apt.

@@ -10,6 +10,7 @@
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/build/tools.sh"
 . "$PGRAFT_ROOT/build/test-drivers.sh"
 . "$PGRAFT_ROOT/build/test-tiers.sh"
 
@@ -150,13 +151,6 @@ fetch_seaweedfs()
         micromamba create -q -y -p "$TOOLS/seaweedfs" --override-channels -c conda-forge seaweedfs >&2
 }
 
-# For build/check-docker.sh.  Debian has no package of it.
-fetch_helm()
-{
-    command -v helm >/dev/null || [ -x "$TOOLS/helm/bin/helm" ] ||
-        micromamba create -q -y -p "$TOOLS/helm" --override-channels -c conda-forge kubernetes-helm=4 >&2
-}
-
 main()
 {
     local -a packages servers
@@ -174,6 +168,8 @@ main()
     unpack_servers ${servers[@]+"${servers[@]}"}
     if needs_tools_of verify; then
         fetch_helm || say "test-tools: cannot fetch Helm, which needs micromamba, so the chart is not checked"
+        command -v actionlint >/dev/null || fetch_from_conda actionlint --no-deps actionlint ||
+            say "test-tools: cannot fetch actionlint, which needs micromamba, so the workflows are not linted"
     fi
     if [ "$chosen" != everyday ] && needs_tools_of cli; then
         fetch_node_drivers || say "test-tools: cannot fetch the drivers for Node.js"

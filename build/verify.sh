@@ -20,7 +20,7 @@ readonly MAX_LINE_COLUMNS=100
 
 readonly CHECKS=(layering shim_layering program_layering banned durable_files versions function_length median_length
     file_length line_length test_names headers top_level pages c_warnings pgxs shell ansible docker abi_calls mutations
-    test_lists analyzers format)
+    test_lists workflows analyzers format)
 
 # Source files of ours, of the kinds given as name patterns, below the given
 # directories (after --).
@@ -233,7 +233,7 @@ check_top_level()
 # Links, and the words of the manual.
 check_pages()
 {
-    awk -f build/check-pages.awk README.md CONTRIBUTING.md docs/*.md docs/*/*.md
+    awk -f build/check-pages.awk README.md CONTRIBUTING.md .github/*.md docs/*.md docs/*/*.md
 }
 
 # Compiles each C file for its warnings alone.
@@ -300,6 +300,17 @@ check_ansible()
 check_docker()
 {
     build/check-docker.sh
+}
+
+# The workflows call only targets that exist.
+check_workflows()
+{
+    local target bad=0 PATH=$PATH:$PGRAFT_ROOT/artifacts/tools/actionlint/bin
+    ! command -v actionlint >/dev/null || actionlint .github/workflows/*.yml || bad=1
+    for target in $(sed -nE 's/.*(run: make |target: \[)([a-z, -]+).*/\2/p' .github/workflows/*.yml | tr -d ,); do
+        grep -q "^$target:" Makefile build/*.mk || { echo ".github/workflows: there is no target $target"; bad=1; }
+    done
+    return "$bad"
 }
 
 # Every entry point of the header is exported by the core.
