@@ -141,6 +141,13 @@ source_time()
     git --git-dir="$PGRAFT_ROOT/.git" log -1 --format=%ct 2>/dev/null || stat -c %Y "$PGRAFT_ROOT/pgraft.control"
 }
 
+# Such as 1.4.0.
+package_version()
+{
+    tr -d '[:space:]' <"$PGRAFT_ROOT/VERSION"
+}
+
+# That of the SQL script and of the image's tag, such as 1.4.
 release_version()
 {
     sed -n "s/^default_version = '\(.*\)'/\1/p" "$PGRAFT_ROOT/pgraft.control"

@@ -38,12 +38,12 @@ install_missing_tools()
 write_changelog()
 {
     local version time
-    version=$(release_version)
+    version=$(package_version)
     time=$(source_time)
     cat <<CHANGELOG
 pgraft ($version-$(date -u -d "@$time" +%Y%m%d.%H%M)) unstable; urgency=medium
 
-  * pgraft $version; docs/CHANGELOG.md says what is new.
+  * pgraft $("$PGRAFT_ROOT/build/version.sh"); docs/CHANGELOG.md says what is new.
 
  -- $MAINTAINER  $(date -u -R -d "@$time")
 CHANGELOG
@@ -58,7 +58,8 @@ put_tree_together()
     cp -R "$PGRAFT_ROOT"/artifacts/{core,program} "$BUILD_TREE/artifacts/"
     cp -R "$PGRAFT_ROOT/build/debian" "$BUILD_TREE/debian"
     write_changelog >"$BUILD_TREE/debian/changelog"
-    sed -i "s/@MAINTAINER@/$MAINTAINER/" "$BUILD_TREE/debian/control.in"
+    "$PGRAFT_ROOT/build/version.sh" --commit >"$BUILD_TREE/build/commit"
+    sed -i "s/@MAINTAINER@/$(sed 's|[/&\\]|\\&|g' <<<"$MAINTAINER")/" "$BUILD_TREE/debian/control.in"
 }
 
 build_packages()

@@ -9,25 +9,13 @@
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 cd "$PGRAFT_ROOT"
 
-# PGXN wants three numbers.
-semantic_version()
-{
-    local version
-    version=$(git show HEAD:pgraft.control | sed -n "s/^default_version = '\(.*\)'/\1/p")
-    case $version in
-        *.*.*) printf '%s\n' "$version" ;;
-        *.*) printf '%s.0\n' "$version" ;;
-        *) die "pgraft.control has no version: '$version'" ;;
-    esac
-}
-
 main()
 {
     local version name
     [ -e .git ] || die "the archive is made from a commit, and $PGRAFT_ROOT is not a git checkout"
     [ -z "$(git status --porcelain)" ] ||
         say "dist: what is not committed is not in the archive"
-    version=$(semantic_version)
+    version=$(git show HEAD:VERSION | tr -d '[:space:]')
     name=pgraft-$version
     mkdir -p artifacts/dist
     git show HEAD:build/META.json.in | sed "s/@SEMVER@/$version/" >artifacts/dist/META.json

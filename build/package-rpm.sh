@@ -8,6 +8,7 @@
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/build/tools.sh"
 
 readonly OUTPUT=$PGRAFT_ROOT/artifacts/rpm
 readonly WORK=$OUTPUT/build
@@ -34,6 +35,18 @@ collect_files()
     find "$root" '(' -name LICENSE -o -name '*NOTICES' ')' -exec mv -t "$WORK/files/licenses" {} +
 }
 
+# PGXS can make the library search a folder of the PostgreSQL that it was built with.  On a host that
+# installs the package, that folder may be any user's.
+remove_search_path()
+{
+    [[ $(readelf -d "$1") =~ \(R(UN)?PATH\) ]] || return 0
+    if ! command -v patchelf >/dev/null; then
+        command -v apt-get >/dev/null || die "there is no patchelf: install the package of that name"
+        ensure_packages patchelf
+    fi
+    patchelf --remove-rpath "$1"
+}
+
 # With the time in the release, a package of a newer commit is an upgrade to dnf.
 build_package()
 {
@@ -43,7 +56,7 @@ build_package()
     SOURCE_DATE_EPOCH=$time rpmbuild -bb "$PGRAFT_ROOT/build/rpm/pgraft.spec" \
         --define "_topdir $WORK" --define "_dbpath $WORK/db" --define "pgraft_files $WORK/files" \
         --define "pgraft_major ${server%%.*}" --define "pgraft_server $server" \
-        --define "pgraft_version $(release_version)" \
+        --define "pgraft_version $(package_version)" \
         --define "pgraft_release $(date -u -d "@$time" +%Y%m%d.%H%M)" >>"$LOG" 2>&1 ||
         { tail -n 60 "$LOG" >&2; die "the package cannot be built; all of it is in $LOG"; }
     mv "$WORK"/RPMS/*/*.rpm "$OUTPUT/"
@@ -57,6 +70,7 @@ main()
     rm -rf -- "$OUTPUT"
     mkdir -p "$WORK"
     collect_files
+    remove_search_path "$WORK/files/lib/pgraft.so"
     build_package
     printf '%s\n' "$OUTPUT"/*.rpm
 }

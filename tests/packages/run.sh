@@ -132,7 +132,7 @@ test_rpm()
 {
     local root=$PWD/root home=$PWD/root/usr/pgsql-$MAJOR package file
     make -s -C "$PGRAFT_ROOT" rpm
-    package=$(printf '%s\n' "$PGRAFT_ROOT/artifacts/rpm/pgraft_$MAJOR-$(release_version)-"*.rpm)
+    package=$(printf '%s\n' "$PGRAFT_ROOT/artifacts/rpm/pgraft_$MAJOR-$(package_version)-"*.rpm)
     rpm -qp --requires "$package" | grep "^postgresql$MAJOR-server >= $MAJOR\."
     rpm --root "$root" --install --nodeps --noscripts "$package"
     make -s -C "$PGRAFT_ROOT" install DESTDIR="$PWD/files"
