@@ -1,6 +1,6 @@
 # Targets for those who package pgraft; the Makefile includes this file.
 
-.PHONY: deb image rpm dist installcheck test-hosts test-containers
+.PHONY: deb image rpm dist release test-downloads installcheck test-hosts test-containers
 
 deb: core program ## Debian packages below artifacts/deb, one for each installed PostgreSQL
 	@$(TOP)/build/package-deb.sh$(GIVE_BACK)
@@ -13,6 +13,12 @@ rpm: all ## an RPM below artifacts/rpm, for the major version of PG_CONFIG
 
 dist: ## source archive below artifacts/, as PGXN takes it
 	@$(TOP)/build/package-dist.sh$(GIVE_BACK)
+
+release: ## all that users install, signed, in artifacts/release for a static web server, as root (KEY=, URL=)
+	@$(TOP)/build/release/run.sh$(GIVE_BACK)
+
+test-downloads: ## make a release with a throw-away key, and install from it over loopback, as root
+	@$(TOP)/tests/downloads/run.sh$(GIVE_BACK)
 
 installcheck: check-headers ## test the SQL of the installed pgraft, on a server of its own
 	@$(TOP)/build/package-installcheck.sh$(GIVE_BACK)

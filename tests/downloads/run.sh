@@ -1,0 +1,89 @@
+#!/usr/bin/env bash
+# Builds a release with a throw-away key, serves it on loopback, and uses it as docs/start/releases.md says.
+#
+#   tests/downloads/run.sh [STEP]...       (default: all of steps.sh)
+#
+#   RELEASES, MAJORS   as for make release; default: bookworm and trixie, and 15 and 18
+#   OUTPUT             keeps the release there, and uses it again if it exists
+#
+# The build needs Debian's mirror.  The steps run on a node of tests/containers, which has no route out,
+# and needs what those tests need.  The last line is `N passed, N failed, N skipped`.
+
+. "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
+. "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/build/tools.sh"
+. "$PGRAFT_ROOT/tests/hosts/images.sh"
+. "$PGRAFT_ROOT/tests/containers/base.sh"
+. "$PGRAFT_ROOT/tests/containers/node.sh"
+. "$PGRAFT_ROOT/tests/downloads/steps.sh"
+
+export CACHE=${PGRAFT_CONTAINERS_CACHE:-$PGRAFT_ROOT/artifacts/containers}
+export RELEASES=${RELEASES:-bookworm trixie} MAJORS=${MAJORS:-15 18} RELEASE_URL=http://127.0.0.1:8080/pgraft
+unset MAKEFLAGS MAKELEVEL MFLAGS DESTDIR
+
+# The keys and the images of this machine's user are left alone.
+build_release()
+{
+    local codename
+    configure_podman
+    sed -i "s|\"/|\"$WORK/|" "$WORK/storage.conf"
+    export CONTAINERS_CONF=$WORK/containers.conf CONTAINERS_STORAGE_CONF=$WORK/storage.conf BUILDAH_ISOLATION=chroot
+    export GNUPGHOME=$WORK
+    gpg --quiet --batch --passphrase '' --quick-generate-key 'Throw-away Key <test@example.org>' rsa3072 sign 2d
+    for codename in $RELEASES; do
+        CODENAME=$codename MAJOR=${MAJOR_OF[$codename]} make_base "localhost/postgres:${MAJOR_OF[$codename]}-$codename"
+    done
+    make -C "$PGRAFT_ROOT" release KEY=test@example.org URL="$RELEASE_URL/" BASES=localhost/postgres ENGINE=podman
+}
+
+run_steps()
+{
+    local step status
+    local -i passed=0 failed=0
+    [ $# -gt 0 ] || set -- "${DOWNLOAD_STEPS[@]}"
+    isolate
+    unset GNUPGHOME
+    mkdir "$WORK/served"
+    cp -Rs "$OUTPUT" "$WORK/served/pgraft"
+    /usr/bin/python3 -m http.server --bind 127.0.0.1 --directory "$WORK/served" 8080 >/dev/null 2>&1 &
+    await 60 curl -fsS "$RELEASE_URL/"
+    for step in "$@"; do
+        set +e
+        (set -e && cd "$(mktemp -d -p "$WORK")" && "step_$step") >"$WORK/step.log" 2>&1
+        status=$?
+        set -e
+        if [ "$status" -eq 0 ]; then
+            passed+=1 && printf 'ok      %s\n' "$step"
+        else
+            failed+=1 && printf 'FAILED  %s\n' "$step" && tail -n 40 "$WORK/step.log"
+        fi
+    done
+    printf '%d passed, %d failed, 0 skipped\n' "$passed" "$failed"
+    [ "$failed" -eq 0 ]
+}
+
+main()
+{
+    if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null || [ ! -d /sys/fs/cgroup/memory ]; then
+        say "downloads: only root can do this, and only on Debian with version 1 of cgroups"
+        printf '0 passed, 0 failed, %d skipped\n' ${#DOWNLOAD_STEPS[@]}
+        return
+    fi
+    ensure_packages chromium-driver curl dnf gnupg iproute2 jq mmdebstrap netavark podman procps python3 runc tini
+    fetch_helm
+    TOP_WORK=$(mktemp -d /var/tmp/pgraft-dl.XXXXXX)
+    trap 'remove_cgroups; rm -rf --one-file-system -- "$TOP_WORK"' EXIT
+    mkdir -m 700 "$TOP_WORK"/{b,node}
+    OUTPUT=$(realpath -m -- "${OUTPUT:-$TOP_WORK/release}")
+    export OUTPUT
+
+    # gpg's agent and podman's mounts end with these namespaces.
+    [ -d "$OUTPUT" ] || WORK=$TOP_WORK/b unshare --mount-proc --pid --fork --kill-child tini -- "$0" --build >&2
+    WORK=$TOP_WORK/node on_new_node "$0" --on-node "$@"
+}
+
+case ${1:-},$$,$PPID in
+    --build,*,1) build_release ;;
+    --on-node,1,*) run_steps "${@:2}" ;;
+    *) main "$@" ;;
+esac

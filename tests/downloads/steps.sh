@@ -1,0 +1,118 @@
+# shellcheck shell=bash
+# What users do with a release at RELEASE_URL.  Sourced by run.sh; each step has an empty directory.
+
+# shellcheck disable=SC2034
+readonly DOWNLOAD_STEPS=(
+    every_file_has_a_signed_checksum
+    the_sbom_has_the_locked_packages_and_the_runtime
+    a_debian_without_a_compiler_installs_and_runs_a_cluster
+    apt_refuses_a_changed_index
+    dnf_finds_signed_packages
+    the_image_is_loaded_and_runs
+    helm_renders_the_chart_of_the_repository
+    the_manual_is_searched_in_a_browser
+)
+
+# label, script for sed: runs that block of the page.
+follow_page()
+{
+    local block
+    block=$(sed -n "/^\`\`\`sh $1\$/,/^\`\`\`\$/p" "$PGRAFT_ROOT/docs/start/releases.md" | sed "1d; \$d; ${2:-}")
+    bash -exc "${block:?the page has no block $1}"
+}
+
+step_every_file_has_a_signed_checksum()
+{
+    follow_page check
+    cut -c 67- SHA256SUMS | sort | diff - <(find "$OUTPUT" -type f ! -name 'SHA256SUMS*' -printf '%P\n' | sort)
+    (cd "$OUTPUT" && sha256sum --quiet --check SHA256SUMS)
+    grep -oP '<td><a href="\K[^"]+' "$OUTPUT/downloads.html" | xargs -I {} curl -fsSI "$RELEASE_URL/{}"
+}
+
+step_the_sbom_has_the_locked_packages_and_the_runtime()
+{
+    jq -r '.components[] | select(.purl) | "\(.name) \(.version)"' "$OUTPUT/pgraft.cdx.json" | sort >listed
+    grep '^Microsoft.NETCore.App.Runtime' listed
+    grep -v '^#' "$PGRAFT_ROOT/build/packages.lock" | cut -d ' ' -f 1,2 | sort | diff - <(grep -vF .App.Runtime. listed)
+}
+
+# codename.  The root of the base image has PostgreSQL, and no other source of packages.
+install_on()
+{
+    follow_page sources "s/bookworm/$1/"
+    unshare --mount --pid --ipc --fork --kill-child "$PGRAFT_ROOT/tests/packages/enter_root.sh" "$CACHE/$1" . "${MAJOR_OF[$1]}"
+}
+
+step_a_debian_without_a_compiler_installs_and_runs_a_cluster()
+{
+    local codename
+    for codename in $RELEASES; do
+        install_on "$codename"
+    done
+}
+
+# sed replaces the served link, and leaves the release as it is.
+step_apt_refuses_a_changed_index()
+{
+    local codename=${RELEASES%% *}
+    sed -i 's/^Label: .*/Label: changed/' "$WORK/served/pgraft/apt/dists/$codename/InRelease"
+    ! install_on "$codename" >said 2>&1 || die "the package was installed"
+    grep 'is not signed' said || die "$(cat said)"
+}
+
+# They are not installed, because this machine has no RPMs of what they depend on.
+step_dnf_finds_signed_packages()
+{
+    local major
+    local -a dnf=(dnf -y --installroot "$PWD/root" --releasever 9 --setopt "reposdir=$PWD")
+    curl -fsS --remote-name-all "$RELEASE_URL"/{rpm/pgraft.repo,pgraft.asc}
+    rpmkeys --dbpath "$PWD/db" --import pgraft.asc
+    "${dnf[@]}" makecache
+    for major in $MAJORS; do
+        curl -fsS -o package.rpm "$("${dnf[@]}" -q repoquery --location "pgraft_$major-$(package_version)")"
+        rpmkeys --dbpath "$PWD/db" --checksig package.rpm | grep 'signatures OK'
+        rpm2archive - <package.rpm | tar -xz
+        ! readelf -d "usr/pgsql-$major/lib/pgraft.so" | grep -E 'R(UN)?PATH' || die "it names a folder of this machine"
+    done
+}
+
+step_the_image_is_loaded_and_runs()
+{
+    local name
+    name=$(follow_page image "s/pg15/pg${MAJOR_OF[${RELEASES%% *}]}/" | sed -n 's/^Loaded image[^ ]* //p')
+    podman run --rm --pull never --network none --entrypoint pgraft "$name" --version |
+        diff - <(jq -r .metadata.component.version "$OUTPUT/pgraft.cdx.json")
+}
+
+step_helm_renders_the_chart_of_the_repository()
+{
+    follow_page helm
+    helm template db pgraft/pgraft --version "$(package_version)" | grep 'kind: StatefulSet'
+}
+
+# path, JSON: a request to the browser's driver.
+drive()
+{
+    curl -sS --fail-with-body --max-time 120 --data "$2" "http://127.0.0.1:9515/session$1"
+}
+
+# session, expression of JavaScript
+is_true_in()
+{
+    drive "/$1/execute/sync" "$(jq -n --arg script "return $2" '{$script, args: []}')" | jq -e '.value == true'
+}
+
+step_the_manual_is_searched_in_a_browser()
+{
+    local session
+    chromedriver --port=9515 >driver.log 2>&1 &
+    await 60 curl -fsS http://127.0.0.1:9515/status
+    session=$(drive '' '{"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": ["--headless", "--no-sandbox",
+        "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--window-size=1400,1000"]}}}}' |
+        jq -r .value.sessionId)
+    drive "/$session/url" "{\"url\": \"$RELEASE_URL/docs/start/how-it-works.html?q=switchover\"}"
+    await 120 is_true_in "$session" '!!document.querySelector(".md-search-result a[href*=\"operate/switchover.html\"]")'
+    await 120 is_true_in "$session" 'document.querySelector("div.mermaid")?.offsetHeight > 50'
+    is_true_in "$session" 'performance.getEntriesByType("resource").every(r => r.name.startsWith(location.origin))'
+    ! grep -rlE --include='*.html' '```|\|---|RELEASE_URL/' "$OUTPUT" || die "these pages show their source"
+}
