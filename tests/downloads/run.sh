@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a release with a throw-away key, serves it on loopback, and uses it as docs/start/releases.md says.
 #
-#   tests/downloads/run.sh [STEP]...       (default: all of steps.sh)
+#   tests/downloads/run.sh [STEP]...       (default: all of uses.sh)
 #
 #   RELEASES, MAJORS   as for make release; default: bookworm and trixie, and 15 and 18
 #   OUTPUT             keeps the release there, and uses it again if it exists
@@ -15,7 +15,7 @@
 . "$PGRAFT_ROOT/tests/hosts/images.sh"
 . "$PGRAFT_ROOT/tests/containers/base.sh"
 . "$PGRAFT_ROOT/tests/containers/node.sh"
-. "$PGRAFT_ROOT/tests/downloads/steps.sh"
+. "$PGRAFT_ROOT/tests/downloads/uses.sh"
 
 export CACHE=${PGRAFT_CONTAINERS_CACHE:-$PGRAFT_ROOT/artifacts/containers}
 export RELEASES=${RELEASES:-bookworm trixie} MAJORS=${MAJORS:-15 18} RELEASE_URL=http://127.0.0.1:8080/pgraft

@@ -2,6 +2,10 @@
 # The root file system of a Debian release with PostgreSQL, and pgraft's package for it.  Sourced by
 # run.sh, which sets CODENAME, MAJOR, IMAGE and WORK.  Both come from this machine's mirror of Debian.
 
+# build/release builds its packages in the same way, for these pairs.
+# shellcheck disable=SC2034
+declare -rA MAJOR_OF=([bookworm]=15 [trixie]=17 [forky]=18)
+
 # label of an archive, suite: a line of a sources.list.
 source_line()
 {
@@ -83,8 +87,10 @@ make_package()
         rm -rf "$root/pgraft"
         mkdir -p "$root/pgraft/artifacts"
         tar -C "$3" -c --exclude=./artifacts --exclude=./.git --exclude=bin --exclude=obj . | tar -C "$root/pgraft" -x
+        "$3/build/version.sh" --commit >"$root/pgraft/build/commit"
         cp -R "$3"/artifacts/{core,program} "$root/pgraft/artifacts/"
-        chroot "$root" env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 DEB_BUILD_OPTIONS=nocheck /pgraft/build/package-deb.sh
+        chroot "$root" env -i PATH=/usr/sbin:/usr/bin LANG=C.UTF-8 DEB_BUILD_OPTIONS=nocheck \
+            "DEBFULLNAME=$DEBFULLNAME" "DEBEMAIL=$DEBEMAIL" "COPT=$COPT" /pgraft/build/package-deb.sh
         ' builder "$builder" "$IMAGE" "$PGRAFT_ROOT" >&2
     printf '%s\n' "$builder/disk/pgraft/artifacts/deb/postgresql-$MAJOR-pgraft"_*.deb
 }

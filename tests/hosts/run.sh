@@ -30,7 +30,6 @@
 . "$PGRAFT_ROOT/tests/hosts/ansible.sh"
 
 readonly CACHE=${PGRAFT_HOSTS_CACHE:-$PGRAFT_ROOT/artifacts/hosts}
-declare -rA MAJOR_OF=([bookworm]=15 [trixie]=17 [forky]=18)
 unset MAKEFLAGS MAKELEVEL MFLAGS DESTDIR
 
 install_missing_tools()

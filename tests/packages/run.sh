@@ -171,8 +171,8 @@ test_archive()
     name=$(basename "$archive" .zip)
     unzip -q "$archive"
     git clone -q "file://$PGRAFT_ROOT" clone
-    [ "$(diff -rq clone "$name")" = "Only in clone: .git
-Only in $name: META.json" ] || die "the archive is not what the commit is: $(diff -rq clone "$name")"
+    [ "$(diff -rq -x commit clone "$name")" = "Only in clone: .git
+Only in $name: META.json" ] || die "the archive is not what the commit is: $(diff -rq -x commit clone "$name")"
     install_from_tree "$name" "$PWD/files"
     run_members files
 }

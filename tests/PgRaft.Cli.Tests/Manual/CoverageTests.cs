@@ -21,6 +21,7 @@ public sealed class CoverageTests
     [
         ("README.md", "sh build", "CommandBlockTests.cs", null),
         ("quick-start.md", "sh (build|server)", "CommandBlockTests.cs", null),
+        ("releases.md", "sh (sources|apt|image|helm|check)", "uses.sh", null),
         ("installation.md", "sh install", "steps.sh", null),
         ("installation.md", "sh source", "install_tests.sh", "make install"),
         ("from-patroni.md", "sh (primary|each|standby)", "PatroniTests.cs", null),
@@ -57,6 +58,7 @@ public sealed class CoverageTests
         ["steps.sh"] = "test-hosts",
         ["UpgradePageTests.cs"] = "test-hosts",
         ["ContainerPageTests.cs"] = "test-containers",
+        ["uses.sh"] = "test-downloads",
         ["three_members.sh"] = "test-release",
         ["DriverTests.cs"] = "test-long",
     };

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What users do with a release at RELEASE_URL.  Sourced by run.sh; each step has an empty directory.
+# What users do with a release, by releases.md.  Sourced by run.sh; each step has an empty directory.
 
 # shellcheck disable=SC2034
 readonly DOWNLOAD_STEPS=(
