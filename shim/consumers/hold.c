@@ -62,12 +62,9 @@ static void
 look_on_primary(void)
 {
 	XLogRecPtr	confirmed = pgraft_confirmed_lsn();
-	uint64		permit;
-	int64		end_ms;
+	uint64		permit = pgraft_read_permit();
+	int64		end_ms = (int64) PGRAFT_PERMIT_END(permit);
 
-	pg_read_barrier();
-	permit = pgraft_read_permit();
-	end_ms = (int64) PGRAFT_PERMIT_END(permit);
 	if (pgraft_permit_allows(permit, true))
 		safe_lsn = Max(safe_lsn, confirmed);
 	else if (end_ms == 0 || pgraft_boot_ms() >= end_ms + PGRAFT_WAIT_LIMIT_MS || !has_worker())

@@ -258,7 +258,6 @@ end_commit(XLogRecPtr upto)
 	{
 		if (is_needed && needs_standbys && !await_standbys(upto))
 			reason = "Too few standbys have confirmed the transaction.";
-		pg_read_barrier();
 		permit = pgraft_read_permit();
 		is_late = reason == NULL && unlikely(!pgraft_permit_allows(permit, true));
 		if (is_late && !await_permit(&permit, true))

@@ -32,9 +32,15 @@ extern void pgraft_gate_close(void);
 extern bool pgraft_is_committing(void);
 extern uint32 pgraft_permit_wait_event(void);
 
+/*
+ * A server that is replaced loses its permit before its list of standbys is emptied.  So a permit
+ * that is read after that list vouches for it.  The barrier keeps that order: on ARM even this load
+ * may pass an earlier plain one.  On x86-64 it costs no instruction.
+ */
 static inline uint64
 pgraft_read_permit(void)
 {
+	pg_read_barrier();
 	return __atomic_load_n(&pgraft_gate->permit, __ATOMIC_SEQ_CST);
 }
 
