@@ -189,15 +189,15 @@ try_connect(void)
 	}
 	saved_errno = errno;
 	pgraft_disconnect();
-	if (saved_errno == ECONNREFUSED || saved_errno == ENOENT)
-		return false;
 	if (saved_errno == EAGAIN)
 		pgraft_raise(PGRAFT_BUSY, "the cluster worker has too many connections", NULL,
 					 "Try again.");
 	errno = saved_errno;
-	ereport(ERROR,
-			(errcode_for_socket_access(),
-			 errmsg("pgraft: cannot connect to the cluster worker: %m")));
+	if (errno != ECONNREFUSED && errno != ENOENT)
+		ereport(ERROR,
+				(errcode_for_socket_access(),
+				 errmsg("pgraft: cannot connect to the cluster worker: %m")));
+	return false;
 }
 
 /*
