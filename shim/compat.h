@@ -236,6 +236,29 @@ pgraft_all_settings(int *count)
 }
 
 /*
+ * These return the part of a setting that depends on its type.  Since 19 it lies within the common
+ * part, and before it lies around it.  A cast between the two would compile on every version, and
+ * so the names of those structs are forbidden from here on.
+ */
+#if PG_VERSION_NUM >= 190000
+#define PGRAFT_TYPED_PART(setting, type, member) (&(setting)->member)
+#else
+#define PGRAFT_TYPED_PART(setting, type, member) ((type *) ((char *) (setting) - offsetof(type, gen)))
+#endif
+#define PGRAFT_DEFINE_AS(function, kind, type, member) \
+	static inline type *function(struct config_generic *setting) \
+	{ \
+		if (setting->vartype != (kind)) \
+			elog(FATAL, "pgraft: the setting \"%s\" has an unexpected type", setting->name); \
+		return PGRAFT_TYPED_PART(setting, type, member); \
+	}
+PGRAFT_DEFINE_AS(pgraft_as_bool, PGC_BOOL, struct config_bool, _bool)
+PGRAFT_DEFINE_AS(pgraft_as_int, PGC_INT, struct config_int, _int)
+PGRAFT_DEFINE_AS(pgraft_as_enum, PGC_ENUM, struct config_enum, _enum)
+PGRAFT_DEFINE_AS(pgraft_as_string, PGC_STRING, struct config_string, _string)
+#pragma GCC poison config_bool config_int config_real config_enum config_string
+
+/*
  * 15.0 has InitMaterializedSRF under an older name only, which the later
  * releases of 15 keep: what is built with any of them runs on all.
  */

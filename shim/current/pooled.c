@@ -137,12 +137,11 @@ put_message(char type, const char *body, size_t length)
 static void
 refuse_lost_consistency(XactEvent event, void *arg)
 {
-	const struct config_enum *values = (const struct config_enum *) consistency;
 	const GucStack *change = consistency->stack;
 
 	if (event == XACT_EVENT_PRE_COMMIT && is_shared && change != NULL && change->state != GUC_LOCAL &&
-		(change->state == GUC_SET_LOCAL ? change->masked.val.enumval : *values->variable) != values->reset_val &&
-		find_tracked(PGRAFT_CONSISTENCY) == NULL)
+		(change->state == GUC_SET_LOCAL ? change->masked.val.enumval : *pgraft_as_enum(consistency)->variable) !=
+		pgraft_as_enum(consistency)->reset_val && find_tracked(PGRAFT_CONSISTENCY) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_TRANSACTION_STATE),
 				 errmsg("pgraft: this pooler cannot keep \"%s\" beyond a transaction", PGRAFT_CONSISTENCY),

@@ -110,7 +110,7 @@ pgraft_fit_limits(void)
 		return;
 	if (is_for_promotion && !pgraft_exists("backup_label"))
 	{
-		((struct config_bool *) pgraft_find_setting("hot_standby"))->variable = &hot_standby;
+		pgraft_as_bool(pgraft_find_setting("hot_standby"))->variable = &hot_standby;
 		hot_standby = true;
 		EnableHotStandby = false;
 		return;

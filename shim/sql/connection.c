@@ -207,7 +207,7 @@ lower_reserved_connections(void)
 		for (size_t i = 0; i < lengthof(reserves); i++)
 			if (strcmp(settings[at]->name, reserves[i].setting) == 0)
 			{
-				reserves[i].variable = ((struct config_int *) settings[at])->variable;
+				reserves[i].variable = pgraft_as_int(settings[at])->variable;
 				reserves[i].own_value = *reserves[i].variable;
 				*reserves[i].variable = Min(reserves[i].own_value, reserves[i].left);
 			}

@@ -155,16 +155,16 @@ show_archive(void)
 	return XLogArchivingActive() ? archive_setting : "(disabled)";
 }
 
-static struct config_string *
-take_over(const char *name, char **own, GucStringAssignHook assign)
+static void
+take_over(const char *name, char **own, GucStringAssignHook assign, GucShowHook show)
 {
-	struct config_string *setting = (struct config_string *) pgraft_find_setting(name);
+	__auto_type setting = pgraft_as_string(pgraft_find_setting(name));
 
 	*own = *setting->variable;
 	*setting->variable = NULL;
 	setting->variable = own;
 	setting->assign_hook = assign;
-	return setting;
+	setting->show_hook = show;
 }
 
 /* The value of the setting; XLogArchiveMode may differ from it (unarchived_wal.c). */
@@ -178,19 +178,19 @@ pgraft_archive_mode(void)
 void
 pgraft_wrap_commands(void)
 {
-	struct config_int *timeout = (struct config_int *) pgraft_find_setting("archive_timeout");
+	__auto_type timeout = pgraft_as_int(pgraft_find_setting("archive_timeout"));
 
 	if (setenv("PGRAFT_RESTORE", pgraft_restore_script, 1) != 0 ||
 		setenv("PGRAFT_ARCHIVE", pgraft_archive_script, 1) != 0 ||
 		setenv("PGRAFT_MEMBER_DIR", pgraft_data_dir_path(), 1) != 0)
 		ereport(FATAL, (errmsg("pgraft: could not set an environment variable: %m")));
 	archive_mode_setting = XLogArchiveMode;
-	((struct config_enum *) pgraft_find_setting("archive_mode"))->variable = &archive_mode_setting;
+	pgraft_as_enum(pgraft_find_setting("archive_mode"))->variable = &archive_mode_setting;
 	archive_timeout_setting = XLogArchiveTimeout;
 	timeout->variable = &archive_timeout_setting;
 	timeout->assign_hook = assign_timeout;
-	(void) take_over("restore_command", &restore_setting, assign_restore);
-	take_over("archive_command", &archive_setting, assign_archive)->show_hook = show_archive;
-	((struct config_bool *) pgraft_find_setting("pgraft.manage_replication"))->assign_hook = assign_managed;
+	take_over("restore_command", &restore_setting, assign_restore, NULL);
+	take_over("archive_command", &archive_setting, assign_archive, show_archive);
+	pgraft_as_bool(pgraft_find_setting("pgraft.manage_replication"))->assign_hook = assign_managed;
 	assign_managed(pgraft_manage_replication, NULL);
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# Releases of PostgreSQL whose headers differ within a major version.  Sourced by run.sh.
+# Releases of PostgreSQL whose headers differ.  Sourced by run.sh.
 
 # What funcapi.h of 15.1 and later has under a new name, 15.0 has under the old one alone.
 test_the_shim_compiles_with_the_headers_of_postgres_15_0()
@@ -20,4 +20,14 @@ test_the_shim_compiles_with_the_headers_of_postgres_15_0()
         output=$(nm -u one.o)
         [[ $output == *SetSingleFuncCall* && $output != *InitMaterializedSRF* ]] || fail "$file needs a newer server"
     done
+}
+
+# Such a cast would use the wrong fields from PostgreSQL 19 on.
+test_a_cast_of_a_setting_to_its_type_does_not_compile()
+{
+    local -a compile=(gcc -fsyntax-only -isystem "$("$PG_CONFIG" --includedir-server)" -include "$PGRAFT_ROOT/shim/compat.h" one.c)
+    echo 'int *of(struct config_generic *s) { return pgraft_as_int(s)->variable; }' >one.c
+    succeed "${compile[@]}"
+    echo 'int *of(struct config_generic *s) { return ((struct config_int *) s)->variable; }' >one.c
+    refuse poisoned "${compile[@]}"
 }
