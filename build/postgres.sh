@@ -2,18 +2,19 @@
 # Finds or gets a PostgreSQL of a major version, with its server headers, and
 # prints the path of its pg_config as its only line on standard output.
 #
-#	build/postgres.sh VERSION		(14 to 18)
+#	build/postgres.sh VERSION		(14 to 19)
 #
 # In this order: what the machine has (PG_CONFIG, pg_config on the path, Debian's
 # and Red Hat's places), the distribution's package where apt offers one and
-# would not start a server with it, and conda-forge's.  The last is installed
-# below artifacts/postgres, or below PGRAFT_POSTGRES_CACHE, which several trees
-# may share.
+# would not start a server with it, conda-forge's, and for the newest version that
+# of Debian's unstable or experimental suite.  The last two are put below
+# artifacts/postgres, or below PGRAFT_POSTGRES_CACHE, which several trees may share.
+# Debian's runs only for users who can read that place.
 
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
 
-readonly OLDEST=14 NEWEST=18
+readonly OLDEST=14 NEWEST=19
 readonly CACHE=${PGRAFT_POSTGRES_CACHE:-$PGRAFT_ROOT/artifacts/postgres}
 
 # pg_config, version: whether it belongs to a whole installation of that version.
@@ -74,15 +75,59 @@ find_conda()
     return 1
 }
 
-# What was interrupted is begun again: the file `complete` is made last.
+# version, directory
 install_with_conda()
 {
-    local conda target=$CACHE/$1
+    local conda
+    conda=$(find_conda) || return 1
+    say "postgres: installing conda-forge's PostgreSQL $1 in $2"
+    rm -rf -- "$2"
+    "$conda" create -q -y -p "$2" --override-channels -c conda-forge "postgresql=$1" >&2
+}
+
+# version, directory: only PostgreSQL comes from the experimental suite, and its headers come without
+# the compilers that their package asks for.  This machine's apt learns nothing of either suite.
+unpack_from_debian()
+{
+    local work=$2/apt
+    local -a apt=(apt_of_other_debian "$work" -o Dir::Etc::Preferences="$work/preferences")
+    list_other_debian "$work" sid experimental &&
+        printf 'Package: src:postgresql-%s\nPin: version *\nPin-Priority: 990\n' "$1" >"$work/preferences" &&
+        "${apt[@]}" install -y --download-only --no-install-recommends "postgresql-$1" patchelf &&
+        (cd "$work/archives" && "${apt[@]}" download "postgresql-server-dev-$1" libpq-dev) &&
+        printf '%s\0' "$work"/archives/{lib,zlib,patchelf,postgresql*-"$1"_}*.deb | xargs -0 -I{} dpkg-deb -x {} "$2" &&
+        rm -r -- "$work"
+}
+
+# version, directory: the programs need a newer C library than this machine may have, so they are given
+# the unpacked one.  A wrapper would not do, because a postmaster executes its own file again.
+install_from_debian()
+{
+    local home=usr/lib/postgresql/$1 libraries loader program
+    [ "$1" -eq "$NEWEST" ] && command -v apt-get >/dev/null || return 1
+    say "postgres: unpacking Debian's PostgreSQL $1 in $2"
+    rm -rf -- "$2"
+    unpack_from_debian "$1" "$2" && loader=$(compgen -G "$2/usr/lib/*/ld-linux*") || return 1
+    libraries=$(dirname "$loader")
+    for program in "$2/$home"/{bin,lib/pgxs/src/test/{regress,isolation}}/*; do
+        [ "$(head -c 2 "$program")" != '#!' ] || continue
+        "$loader" --library-path "$libraries" "$2/usr/bin/patchelf" --set-interpreter "$loader" \
+            --force-rpath --set-rpath "$libraries" "$program" || return 1
+    done
+
+    # This machine's compiler may lack the warnings and typeof_unqual of Debian's, and its C library strlcpy.
+    sed -i '/^CFLAGS *=/s/ -W[^ ]*//g' "$2/$home/lib/pgxs/src/Makefile.global" &&
+        sed -i '/define HAVE_DECL_STRLC/s/1$/0/; /define HAVE_TYPEOF_UNQUAL/d' \
+            "$2/usr/include/postgresql/$1/server/pg_config.h" &&
+        ln -s "$home/bin" "$2/bin"
+}
+
+# What was interrupted is begun again: the file `complete` is made last.
+install_privately()
+{
+    local target=$CACHE/$1
     if [ ! -f "$target/complete" ]; then
-        conda=$(find_conda) || return 1
-        say "postgres: installing conda-forge's PostgreSQL $1 in $target"
-        rm -rf -- "$target"
-        "$conda" create -q -y -p "$target" --override-channels -c conda-forge "postgresql=$1" >&2 || return 1
+        install_with_conda "$1" "$target" || install_from_debian "$1" "$target" || return 1
         touch "$target/complete"
     fi
     printf '%s\n' "$target/bin/pg_config"
@@ -102,7 +147,7 @@ main()
     if install_with_apt "$version" && find_installed "$version"; then
         return
     fi
-    install_with_conda "$version" ||
+    install_privately "$version" ||
         die "no PostgreSQL $version here: install it with its server headers and set PG_CONFIG to its pg_config, or install micromamba (https://mamba.readthedocs.io), which gets it from conda-forge"
 }
 

@@ -43,7 +43,7 @@ test_the_postgres_of_the_machine_is_taken_if_it_has_the_version()
 
 test_a_version_that_cannot_be_had_is_refused_with_what_to_do()
 {
-    refuse 'pgraft supports PostgreSQL 14 to 18' "$PGRAFT_ROOT/build/postgres.sh" 13
+    refuse 'pgraft supports PostgreSQL 14 to 19' "$PGRAFT_ROOT/build/postgres.sh" 13
     refuse 'set PG_CONFIG to its pg_config, or install micromamba' get_postgres
 }
 
