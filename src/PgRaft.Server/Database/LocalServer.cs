@@ -27,6 +27,7 @@ internal sealed class LocalServer(
     private bool _isRestored;
     private bool _aimsAtRemovedTimeline;
     private long _joinedEpoch;
+    private int _version;
     private string? _loggedFailure;
 
     /// <summary>As it is on the disk.</summary>
@@ -49,6 +50,7 @@ internal sealed class LocalServer(
     {
         var permit = database.Permit;
         var server = await database.GetStateAsync().ConfigureAwait(false);
+        _version = server.Version;
         int newest = Math.Max(Math.Max(server.Timeline, server.NeededTimeline), 1);
         return _problems.AddTo(server, database.NowMs) with
         {
@@ -159,7 +161,7 @@ internal sealed class LocalServer(
     private Task<ServerState> PromoteAsync(FailoverState state, int timeline)
     {
         TimelineFiles.ReserveNumbers(
-            databaseDirectory, state.History, timeline, state.HighestTimeline);
+            databaseDirectory, state.History, timeline, state.HighestTimeline, _version);
         return database.PromoteAsync();
     }
 

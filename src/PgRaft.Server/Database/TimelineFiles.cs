@@ -10,6 +10,8 @@ namespace PgRaft.Server.Database;
 
 internal static class TimelineFiles
 {
+    private const int FirstWithPaddedLsn = 190000;
+
     // PGRAFT_STAND_IN of the shim.
     private static ReadOnlySpan<byte> StandIn =>
         "# pgraft: this timeline is not a part of the cluster's history\n"u8;
@@ -76,8 +78,9 @@ internal static class TimelineFiles
     /// <param name="own">The server's timeline. PostgreSQL takes the first free number above it.
     /// </param>
     /// <param name="highest">See <see cref="FailoverState.HighestTimeline"/>.</param>
+    /// <param name="version">PostgreSQL's server_version_num.</param>
     public static void ReserveNumbers(
-        string databaseDirectory, TimelineHistory registered, int own, int highest)
+        string databaseDirectory, TimelineHistory registered, int own, int highest, int version)
     {
         string SkippedOf(int number) => $"{PathOf(databaseDirectory, number)}.skipped";
         bool IsFree(int number) => !DurableFile.Exists(PathOf(databaseDirectory, number));
@@ -89,7 +92,7 @@ internal static class TimelineFiles
             {
                 DurableFile.Write(
                     SkippedOf(timelines[i].Number),
-                    Encoding.Latin1.GetBytes(TextOf(databaseDirectory, timelines, i)));
+                    Encoding.Latin1.GetBytes(TextOf(databaseDirectory, timelines, i, version)));
             }
         }
 
@@ -120,7 +123,7 @@ internal static class TimelineFiles
 
     // Byte for byte as PostgreSQL has written it, for an archive compares the two.
     private static string TextOf(
-        string databaseDirectory, IReadOnlyList<Timeline> timelines, int index)
+        string databaseDirectory, IReadOnlyList<Timeline> timelines, int index, int version)
     {
         var (number, _, start) = timelines[index];
         string path = PathOf(databaseDirectory, number);
@@ -135,11 +138,13 @@ internal static class TimelineFiles
             return "";
         }
 
-        string before = TextOf(databaseDirectory, timelines, index - 1);
+        string before = TextOf(databaseDirectory, timelines, index - 1, version);
+        string low = ((uint)start).ToString(
+            version >= FirstWithPaddedLsn ? "X8" : "X", CultureInfo.InvariantCulture);
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{before}{(before.Length == 0 ? "" : "\n")}{timelines[index - 1].Number}\t"
-                + $"{start >> 32:X}/{(uint)start:X}\tno recovery target specified\n");
+                + $"{start >> 32:X}/{low}\tno recovery target specified\n");
     }
 
     private static string PathOf(string databaseDirectory, int timeline) =>
