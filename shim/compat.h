@@ -1,9 +1,9 @@
 /*
  * compat.h
- *	  Every difference between PostgreSQL 14 and 18 that the shim meets.
+ *	  Every difference between PostgreSQL 14 and 19 that the shim meets.
  *
- * Only this file tests PG_VERSION_NUM, so that adding or dropping a version is
- * a change in one place and the other files read as if there were one version.
+ * Only this file and compat_buffers.h test PG_VERSION_NUM, so that adding or dropping a version
+ * is a change in one place and the other files read as if there were one version.
  *
  * Threading: macros and inline functions only; they follow their callers.
  *
@@ -26,14 +26,15 @@
 #include "replication/slot.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "storage/proc.h"
 #include "storage/shmem.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/tuplestore.h"
 #include "utils/wait_event.h"
 
-#if PG_VERSION_NUM < 140000 || PG_VERSION_NUM >= 190000
-#error "pgraft supports PostgreSQL 14 to 18"
+#if PG_VERSION_NUM < 140000 || PG_VERSION_NUM >= 200000
+#error "pgraft supports PostgreSQL 14 to 19"
 #endif
 
 /* PostgreSQL's own macro changed its name and its place in 18. */
@@ -79,8 +80,14 @@
 #define PGRAFT_EXECUTOR_RUN_ARGUMENTS query, direction, count, once
 #endif
 
-/* The class of wait events whose name differs between versions. */
-#define PGRAFT_WAIT_BUFFER_PIN 0x04000000U
+/* The wait for a buffer's pins.  Since 19 its class also has the waits for a buffer's lock. */
+#if PG_VERSION_NUM >= 190000
+#define PGRAFT_WAIT_BUFFER_PIN ((uint32) WAIT_EVENT_BUFFER_CLEANUP)
+#elif PG_VERSION_NUM >= 170000
+#define PGRAFT_WAIT_BUFFER_PIN ((uint32) WAIT_EVENT_BUFFER_PIN)
+#else
+#define PGRAFT_WAIT_BUFFER_PIN PG_WAIT_BUFFER_PIN
+#endif
 
 /* Before 18 an invalidated slot has no position any more, which callers test for instead. */
 static inline bool
@@ -94,16 +101,27 @@ pgraft_is_invalidated(const ReplicationSlot *slot)
 }
 
 /*
- * Creates a physical slot, which the caller then holds.  The function has more parameters
- * since 17.
+ * Creates a physical slot, which the caller then holds.  An ephemeral one is dropped when it is
+ * released, unless it has been made persistent.
  */
-static inline void
-pgraft_create_slot(const char *name)
-{
-#if PG_VERSION_NUM >= 170000
-	ReplicationSlotCreate(name, false, RS_PERSISTENT, false, false, false);
+#if PG_VERSION_NUM >= 190000
+#define pgraft_create_slot(name, persistency) ReplicationSlotCreate((name), false, (persistency), false, false, false, false)
+#elif PG_VERSION_NUM >= 170000
+#define pgraft_create_slot(name, persistency) ReplicationSlotCreate((name), false, (persistency), false, false, false)
 #else
-	ReplicationSlotCreate(name, false, RS_PERSISTENT, false);
+#define pgraft_create_slot(name, persistency) ReplicationSlotCreate((name), false, (persistency), false)
+#endif
+
+/* The pid of the process that holds a slot, or 0.  Since 19 the slot has that process's number. */
+static inline pid_t
+pgraft_holder_of(const volatile ReplicationSlot *slot)
+{
+#if PG_VERSION_NUM >= 190000
+	ProcNumber	number = slot->active_proc;
+
+	return number == INVALID_PROC_NUMBER ? 0 : GetPGProcByNumber(number)->pid;
+#else
+	return slot->active_pid;
 #endif
 }
 
@@ -128,11 +146,20 @@ pgraft_create_slot(const char *name)
 #define pgraft_acquire_slot(name) ReplicationSlotAcquire((name), true)
 #endif
 
-/* Creates a slot that is dropped when it is released, unless it has been made persistent. */
-#if PG_VERSION_NUM >= 170000
-#define pgraft_create_ephemeral_slot(name) ReplicationSlotCreate((name), false, RS_EPHEMERAL, false, false, false)
+/*
+ * Since 19 the temporary slots of REPACK follow the others in the array, a subscriber has a slot
+ * that only PostgreSQL's launcher may create, and a logical slot switches decoding on by itself.
+ */
+#if PG_VERSION_NUM >= 190000
+#define PGRAFT_ALL_SLOTS (max_replication_slots + max_repack_replication_slots)
+#define pgraft_is_reserved_slot(data) (strcmp(NameStr((data)->name), CONFLICT_DETECTION_SLOT) == 0)
+#define pgraft_allows_logical_slots() (wal_level >= WAL_LEVEL_REPLICA)
+#define PGRAFT_LEVEL_FOR_SLOTS "replica or logical,"
 #else
-#define pgraft_create_ephemeral_slot(name) ReplicationSlotCreate((name), false, RS_EPHEMERAL, false)
+#define PGRAFT_ALL_SLOTS max_replication_slots
+#define pgraft_is_reserved_slot(data) false
+#define pgraft_allows_logical_slots() (wal_level >= WAL_LEVEL_LOGICAL)
+#define PGRAFT_LEVEL_FOR_SLOTS "logical"
 #endif
 
 /* Since 17 a logical slot says whether it is for a failover, and whether it is a copy. */
@@ -152,7 +179,9 @@ pgraft_create_slot(const char *name)
 #define PGRAFT_REPLAY_CHECKS_SLOTS (PG_VERSION_NUM >= 160000)
 
 /* In 14 only client programs can look for the start of a record. */
-#if PG_VERSION_NUM >= 150000
+#if PG_VERSION_NUM >= 190000
+#define pgraft_find_next_record(reader, from) XLogFindNextRecord(reader, from, &(char *) {NULL})
+#elif PG_VERSION_NUM >= 150000
 #define pgraft_find_next_record(reader, from) XLogFindNextRecord(reader, from)
 #else
 #define pgraft_find_next_record(reader, from) ((void) (from), InvalidXLogRecPtr)
@@ -360,53 +389,57 @@ InitMaterializedSRF(FunctionCallInfo fcinfo, bits32 flags)
 #define pgraft_is_slot_sync() false
 #endif
 
-/* A buffer's database, tablespace and file, and a file's relation, have other names since 16. */
-#if PG_VERSION_NUM >= 160000
-#include "utils/relfilenumbermap.h"
-#define PGRAFT_FILE_OF_TAG(tag) (tag).dbOid, (tag).spcOid, (tag).relNumber
-#define pgraft_relation_of_file(tablespace, file) RelidByRelfilenumber(tablespace, file)
+/* Since 19 the WAL receiver's function for IDENTIFY_SYSTEM also returns the server's position. */
+#if PG_VERSION_NUM >= 190000
+#define PGRAFT_IDENTIFY_PARAMETERS TimeLineID *timeline, XLogRecPtr *lsn
+#define PGRAFT_IDENTIFY_ARGUMENTS timeline, lsn
 #else
-#include "utils/relfilenodemap.h"
-#define PGRAFT_FILE_OF_TAG(tag) (tag).rnode.dbNode, (tag).rnode.spcNode, (tag).rnode.relNode
-#define pgraft_relation_of_file(tablespace, file) RelidByRelfilenode(tablespace, file)
+#define PGRAFT_IDENTIFY_PARAMETERS TimeLineID *timeline
+#define PGRAFT_IDENTIFY_ARGUMENTS timeline
+#endif
+
+/* Since 19 a promotion waits until every process has checked for interrupts. */
+#define PGRAFT_PROMOTION_HAS_BARRIER (PG_VERSION_NUM >= 190000)
+
+/* These have other names since 19, and each type of process has its own log_min_messages. */
+#if PG_VERSION_NUM >= 190000
+#define CHECKPOINT_IMMEDIATE CHECKPOINT_FAST
+#define WalRcvForceReply() WalRcvRequestApplyReply()
+#define pgraft_signal_conflict(vxid) SignalRecoveryConflictWithVirtualXID((vxid), RECOVERY_CONFLICT_SNAPSHOT)
+#define pgraft_least_logged_level log_min_messages[MyBackendType]
+#else
+#define pgraft_signal_conflict(vxid) CancelVirtualTransaction((vxid), PROCSIG_RECOVERY_CONFLICT_SNAPSHOT)
+#define pgraft_least_logged_level log_min_messages
 #endif
 
 /*
- * Reads blocks of the main fork into shared buffers; InvalidBlockNumber ends the array.  Since 17
- * neighbours are read together, also with direct I/O.  Before, the kernel is told of all at once.
+ * The size of one of PostgreSQL's areas of shared memory.  Since 19 no function tells it, but the
+ * search for the area fails if it does not have the expected size.  That error, which names both
+ * sizes, is logged.  The result is then 0, and the process must end.
  */
-#if PG_VERSION_NUM >= 170000
-#include "storage/read_stream.h"
-
-static inline BlockNumber
-pgraft_next_block(ReadStream *stream, void *cursor, void *unused)
+#if PG_VERSION_NUM >= 190000
+static inline Size
+pgraft_confirm_area(const char *name, Size expected_bytes)
 {
-	const BlockNumber **next = cursor;
+	bool		is_found;
 
-	return **next == InvalidBlockNumber ? InvalidBlockNumber : *(*next)++;
+	PG_TRY();
+	{
+		(void) ShmemInitStruct(name, expected_bytes, &is_found);
+	}
+	PG_CATCH();
+	{
+		EmitErrorReport();
+		FlushErrorState();
+		is_found = false;
+	}
+	PG_END_TRY();
+	return is_found ? expected_bytes : 0;
 }
 
-static inline void
-pgraft_read_blocks(Relation relation, const BlockNumber *blocks)
-{
-	ReadStream *stream = read_stream_begin_relation(READ_STREAM_MAINTENANCE | READ_STREAM_FULL, NULL, relation,
-													MAIN_FORKNUM, pgraft_next_block, &blocks, 0);
-
-	for (Buffer buffer; (buffer = read_stream_next_buffer(stream, NULL)) != InvalidBuffer;)
-		ReleaseBuffer(buffer);
-	read_stream_end(stream);
-}
+#define pgraft_area_bytes(name, function, expected_bytes) pgraft_confirm_area((name), (expected_bytes))
 #else
-#include "storage/bufmgr.h"
-
-static inline void
-pgraft_read_blocks(Relation relation, const BlockNumber *blocks)
-{
-	for (const BlockNumber *block = blocks; *block != InvalidBlockNumber; block++)
-		(void) PrefetchBuffer(relation, MAIN_FORKNUM, *block);
-	for (const BlockNumber *block = blocks; *block != InvalidBlockNumber; block++)
-		ReleaseBuffer(ReadBuffer(relation, *block));
-}
+#define pgraft_area_bytes(name, function, expected_bytes) function()
 #endif
 
 #endif							/* PGRAFT_COMPAT_H */

@@ -91,7 +91,7 @@ pgraft_try_login_rules(PgraftDatabase *seen)
 	char	   *hba_file = HbaFileName;
 	char	   *ident_file = IdentFileName;
 	emit_log_hook_type hook = emit_log_hook;
-	int			least_level = log_min_messages;
+	int			least_level = pgraft_least_logged_level;
 	MemoryContext postmasters = PostmasterContext;
 	int			fd = memfd_create("pgraft login rules", MFD_CLOEXEC);
 
@@ -101,7 +101,7 @@ pgraft_try_login_rules(PgraftDatabase *seen)
 	{
 		HbaFileName = IdentFileName = psprintf("/proc/self/fd/%d", fd);
 		emit_log_hook = take_message;
-		log_min_messages = LOG;
+		pgraft_least_logged_level = LOG;
 		PostmasterContext = CurrentMemoryContext;
 		try_lines(fd, lines, seen);
 	}
@@ -110,7 +110,7 @@ pgraft_try_login_rules(PgraftDatabase *seen)
 		HbaFileName = hba_file;
 		IdentFileName = ident_file;
 		emit_log_hook = hook;
-		log_min_messages = least_level;
+		pgraft_least_logged_level = least_level;
 		PostmasterContext = postmasters;
 		close(fd);
 	}

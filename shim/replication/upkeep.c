@@ -60,6 +60,12 @@ pgraft_note_promotion(void)
 	is_promoting = true;
 }
 
+static uint32
+event_of(uint32 process)
+{
+	return *(volatile uint32 *) &ProcGlobal->allProcs[process].wait_event_info;
+}
+
 /*
  * Returns the wait event of replay if a session is in its way, or 0.  All auxiliary processes
  * are searched, and no other has these events.  gate->startup would not do: the startup
@@ -70,9 +76,9 @@ find_conflict(void)
 {
 	for (uint32 i = MaxBackends; i < ProcGlobal->allProcCount; i++)
 	{
-		uint32		event = *(volatile uint32 *) &ProcGlobal->allProcs[i].wait_event_info;
+		uint32		event = event_of(i);
 
-		if (WAIT_CLASS(event) == PG_WAIT_LOCK || WAIT_CLASS(event) == PGRAFT_WAIT_BUFFER_PIN ||
+		if (WAIT_CLASS(event) == PG_WAIT_LOCK || event == PGRAFT_WAIT_BUFFER_PIN ||
 			event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT ||
 			event == (uint32) WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE)
 			return event;
@@ -116,7 +122,33 @@ end_conflicting_queries(void)
 	else if (pgraft_boot_ms() - since_ms >= CONFLICT_MS)
 		for (VirtualTransactionId *vxid = GetConflictingVirtualXIDs(limit, InvalidOid);
 			 VirtualTransactionIdIsValid(*vxid); vxid++)
-			(void) CancelVirtualTransaction(*vxid, PROCSIG_RECOVERY_CONFLICT_SNAPSHOT);
+			(void) pgraft_signal_conflict(*vxid);
+}
+
+/*
+ * A session checks for no interrupt but its end while its client does not read, or is silent in the
+ * middle of its login.  So one such client would hold up the promotion.
+ */
+static void
+end_stuck_sessions(void)
+{
+	static int64 since_ms = 0;
+	bool		is_held = false;
+
+	for (uint32 i = MaxBackends; PGRAFT_PROMOTION_HAS_BARRIER && is_promoting && i < ProcGlobal->allProcCount; i++)
+		is_held |= event_of(i) == (uint32) WAIT_EVENT_PROC_SIGNAL_BARRIER;
+	since_ms = !is_held ? 0 : since_ms ?: pgraft_boot_ms();
+	if (!is_held || pgraft_boot_ms() - since_ms < LASTING_CONFLICT_MS)
+		return;
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		PGPROC	   *proc = &ProcGlobal->allProcs[i];
+		pid_t		pid = proc->pid;
+
+		if (pid != 0 && (event_of(i) == (uint32) WAIT_EVENT_CLIENT_WRITE ||
+						 (event_of(i) == (uint32) WAIT_EVENT_CLIENT_READ && !OidIsValid(proc->roleId))))
+			(void) kill(pid, SIGTERM);
+	}
 }
 
 static void
@@ -190,6 +222,7 @@ confirm_start(void)
 static Step steps[] = {
 	{.when = ON_STANDBY, .run = pgraft_enforce_role},
 	{.when = ON_STANDBY, .run = end_conflicting_queries},
+	{.when = ON_STANDBY, .run = end_stuck_sessions},
 	{.when = ON_PRIMARY, .run = release_timeline},
 	{.when = ON_PRIMARY, .run = tend_member_slots},
 	{.when = ON_PRIMARY, .run = pgraft_inherit_wal},

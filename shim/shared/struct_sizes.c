@@ -17,26 +17,33 @@
 #include "storage/proc.h"
 
 static void
-require_size(const char *name, Size server_bytes, Size head_bytes, int count, Size own_bytes)
+require_size(const char *name, Size server_bytes, int count, Size own_bytes)
 {
-	if (count > 0 && server_bytes != head_bytes + count * own_bytes)
+	if (server_bytes != own_bytes)
 		ereport(FATAL,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pgraft: this library does not fit PostgreSQL %s, whose struct %s has another size",
 						GetConfigOption("server_version", false, false), name),
+				 server_bytes == 0 ? 0 :
 				 errdetail("The library was built for PostgreSQL %s. It expects %zu bytes for %d of them, and the server uses %zu.",
-						   PG_VERSION, head_bytes + count * own_bytes, count, server_bytes),
+						   PG_VERSION, own_bytes, count, server_bytes),
 				 errhint("Install a pgraft that was built with this server's headers.")));
 }
 
 void
 pgraft_check_struct_sizes(void)
 {
-	require_size("WalSnd", WalSndShmemSize(), offsetof(WalSndCtlData, walsnds), max_wal_senders, sizeof(WalSnd));
-	require_size("ReplicationSlot", ReplicationSlotsShmemSize(), offsetof(ReplicationSlotCtlData, replication_slots),
-				 max_replication_slots, sizeof(ReplicationSlot));
+	Size		senders_bytes = offsetof(WalSndCtlData, walsnds) + max_wal_senders * sizeof(WalSnd);
+	Size		slots_bytes = offsetof(ReplicationSlotCtlData, replication_slots) + PGRAFT_ALL_SLOTS * sizeof(ReplicationSlot);
+
+	if (max_wal_senders > 0)
+		require_size("WalSnd", pgraft_area_bytes("Wal Sender Ctl", WalSndShmemSize, senders_bytes),
+					 max_wal_senders, senders_bytes);
+	if (PGRAFT_ALL_SLOTS > 0)
+		require_size("ReplicationSlot", pgraft_area_bytes("ReplicationSlot Ctl", ReplicationSlotsShmemSize, slots_bytes),
+					 PGRAFT_ALL_SLOTS, slots_bytes);
 
 	/* The PGPROCs of prepared transactions follow the others in one array, which gives its size. */
-	require_size("PGPROC", (char *) PreparedXactProcs - (char *) ProcGlobal->allProcs, 0,
-				 (int) ProcGlobal->allProcCount, sizeof(PGPROC));
+	require_size("PGPROC", (char *) PreparedXactProcs - (char *) ProcGlobal->allProcs,
+				 (int) ProcGlobal->allProcCount, ProcGlobal->allProcCount * sizeof(PGPROC));
 }

@@ -232,8 +232,8 @@ obstacle_to(const ReplicationSlotPersistentData *wanted)
 	 * PostgreSQL would not start with a logical slot otherwise.  This reads the setting
 	 * hot_standby, because limits.c may override its variable.
 	 */
-	if (wal_level < WAL_LEVEL_LOGICAL || strcmp(GetConfigOption("hot_standby", false, false), "on") != 0)
-		return "This server needs \"wal_level\" = logical and \"hot_standby\" = on.";
+	if (!pgraft_allows_logical_slots() || strcmp(GetConfigOption("hot_standby", false, false), "on") != 0)
+		return "This server needs \"wal_level\" = " PGRAFT_LEVEL_FOR_SLOTS " and \"hot_standby\" = on.";
 	switch (look_for_files(wanted))
 	{
 		case PGRAFT_FILES_MISSING:
@@ -300,7 +300,7 @@ create_copy(const Original *original)
 	const ReplicationSlotPersistentData *wanted = &original->entry.data;
 	bool		has_files;
 
-	pgraft_create_ephemeral_slot(NameStr(wanted->name));
+	pgraft_create_slot(NameStr(wanted->name), RS_EPHEMERAL);
 	set_data(wanted);
 	pgraft_write_mark(NameStr(wanted->name), (PgraftSlotMark) {.fork_lsn = original->entry.fork_lsn});
 	has_files = !PGRAFT_IS_LOGICAL(wanted) || look_for_files(wanted) == PGRAFT_FILES_PRESENT;

@@ -85,11 +85,11 @@ at_exit(int code, Datum arg)
 static void
 keep_files(XLogRecPtr from)
 {
-	pgraft_create_ephemeral_slot(PGRAFT_FETCHER_SLOT);
+	pgraft_create_slot(PGRAFT_FETCHER_SLOT, RS_EPHEMERAL);
 	before_shmem_exit(at_exit, (Datum) 0);
 	SpinLockAcquire(&MyReplicationSlot->mutex);
 	MyReplicationSlot->data.restart_lsn = from;
-	MyReplicationSlot->data.database = wal_level >= WAL_LEVEL_LOGICAL ? NO_DATABASE : InvalidOid;
+	MyReplicationSlot->data.database = pgraft_allows_logical_slots() ? NO_DATABASE : InvalidOid;
 	SpinLockRelease(&MyReplicationSlot->mutex);
 	ReplicationSlotsComputeRequiredLSN();
 }

@@ -3,7 +3,7 @@
  *	  Which slots are kept on every server, and when they have changed.
  *
  * These are the persistent slots of a primary that are not lost, except those of the
- * members, and from PostgreSQL 17 on except logical ones without "failover".
+ * members, PostgreSQL's own, and from PostgreSQL 17 on logical ones without "failover".
  *
  * Threading: any process.  WAL senders list the slots before each piece of WAL, so a
  * server that has only the members' slots takes no lock.
@@ -42,7 +42,7 @@ is_of_member(const ReplicationSlot *slot)
 static bool
 is_kept(const ReplicationSlotPersistentData *data)
 {
-	return data->persistency == RS_PERSISTENT && !pgraft_is_lost_slot(data) &&
+	return data->persistency == RS_PERSISTENT && !pgraft_is_lost_slot(data) && !pgraft_is_reserved_slot(data) &&
 		(!PGRAFT_IS_LOGICAL(data) || pgraft_is_failover_slot(data));
 }
 
@@ -99,7 +99,7 @@ pgraft_list_slots(PgraftSlotList *list, bool only_kept)
 			continue;
 		SpinLockAcquire(&slot->mutex);
 		memcpy(&next->data, &slot->data, sizeof(next->data));
-		next->is_active = slot->active_pid != 0;
+		next->is_active = pgraft_holder_of(slot) != 0;
 		SpinLockRelease(&slot->mutex);
 		if (!only_kept || is_kept(&next->data))
 			list->count++;

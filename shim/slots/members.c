@@ -61,14 +61,14 @@ static void
 evict_holder(const char *name)
 {
 	ReplicationSlot *slot = SearchNamedReplicationSlot(name, true);
-	pid_t		holder = slot == NULL ? 0 : slot->active_pid;
+	pid_t		holder = slot == NULL ? 0 : pgraft_holder_of(slot);
 	int64		give_up_ms = pgraft_boot_ms() + EVICTION_LIMIT_MS;
 	bool		is_worker = holder == (pid_t) pg_atomic_read_u32(&pgraft_shared()->worker_pid);
 
 	if (holder == 0 || (!is_worker && kill(holder, SIGTERM) != 0))
 		return;
 	ConditionVariablePrepareToSleep(&slot->active_cv);
-	while (slot->active_pid == holder && pgraft_boot_ms() < give_up_ms)
+	while (pgraft_holder_of(slot) == holder && pgraft_boot_ms() < give_up_ms)
 		(void) ConditionVariableTimedSleep(&slot->active_cv, EVICTION_LIMIT_MS, PG_WAIT_EXTENSION);
 	ConditionVariableCancelSleep();
 }
@@ -77,7 +77,7 @@ evict_holder(const char *name)
 static void
 create_slot(const char *name, XLogRecPtr earlier)
 {
-	pgraft_create_slot(name);
+	pgraft_create_slot(name, RS_PERSISTENT);
 	ReplicationSlotReserveWal();
 	if (!XLogRecPtrIsInvalid(earlier) && earlier < MyReplicationSlot->data.restart_lsn)
 	{
@@ -205,7 +205,7 @@ find_unneeded(NameData *name)
 
 		if (!slot->in_use || is_kept(slot))
 			continue;
-		is_found = slot->active_pid == 0;
+		is_found = pgraft_holder_of(slot) == 0;
 		is_any_left |= !is_found;
 		if (is_found)
 			*name = slot->data.name;

@@ -56,7 +56,7 @@ pgraft_note_start_in_slots(bool awaits_promotion)
 	 * Such a server starts without hot standby, and PostgreSQL would then refuse logical
 	 * slots.  The WAL receiver makes the copies again.
 	 */
-	if (PGRAFT_REPLAY_CHECKS_SLOTS && wal_level >= WAL_LEVEL_LOGICAL && awaits_promotion)
+	if (PGRAFT_REPLAY_CHECKS_SLOTS && pgraft_allows_logical_slots() && awaits_promotion)
 		pgraft_discard_logical_copies();
 	pgraft_mark_end_of_stream(find_end);
 }

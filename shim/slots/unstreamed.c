@@ -25,7 +25,7 @@
 static bool
 has_archive(void)
 {
-	return wal_level >= WAL_LEVEL_LOGICAL && recoveryRestoreCommand != NULL && *recoveryRestoreCommand != '\0';
+	return pgraft_allows_logical_slots() && recoveryRestoreCommand != NULL && *recoveryRestoreCommand != '\0';
 }
 
 /*

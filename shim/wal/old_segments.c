@@ -58,7 +58,7 @@ find_first_needed(void)
 	XLogRecPtr	lsn = lowered(find_redo(), pgraft_unsummarized_lsn());
 
 	lsn = lowered(lsn, pg_atomic_read_u64(&pgraft_shared()->gate.copies.wanted_lsn));
-	for (int i = 0; i < max_replication_slots; i++)
+	for (int i = 0; i < PGRAFT_ALL_SLOTS; i++)
 	{
 		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 

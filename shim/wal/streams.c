@@ -112,9 +112,9 @@ require_registered_timeline(WalReceiverConn *connection)
 }
 
 static char *
-identify_system(WalReceiverConn *connection, TimeLineID *timeline)
+identify_system(WalReceiverConn *connection, PGRAFT_IDENTIFY_PARAMETERS)
 {
-	char	   *system_id = next_identify_system(connection, timeline);
+	char	   *system_id = next_identify_system(connection, PGRAFT_IDENTIFY_ARGUMENTS);
 	TimeLineID	replayed_on;
 
 	primary_timeline = *timeline;

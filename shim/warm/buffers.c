@@ -8,6 +8,9 @@
  * put on the free list first.  They keep their pages: PostgreSQL checks the count again when it
  * takes one from that list, and then evicts the page like any victim.
  *
+ * PostgreSQL 19 has no such list.  But a round reads no more pages than there are unused buffers,
+ * and so turns the clock at most once: a page that is in use loses one count, and stays.
+ *
  * Threading: any process.  Tags are read without their lock, so that a scan slows no session.
  *
  * On failure: a tag that changes while it is read gives one wrong hint.
@@ -15,7 +18,7 @@
 #include "warm/warm.h"
 
 #include "common/hashfn.h"
-#include "storage/buf_internals.h"
+#include "compat_buffers.h"
 
 /* A page with this usage count was used again after it had been read. */
 #define REUSED 2
@@ -40,7 +43,7 @@ static bool
 read_tag(int id, uint32 least_usage, PgraftGroup *page)
 {
 	BufferDesc *buffer = GetBufferDescriptor(id);
-	uint32		state = pg_atomic_read_u32(&buffer->state);
+	uint64		state = pgraft_buffer_state(buffer);
 	BufferTag	tag = buffer->tag;
 	uint32		offset = tag.blockNum % PGRAFT_GROUP_PAGES;
 
@@ -86,11 +89,10 @@ static void
 step_usage(int id, int step, int goal)
 {
 	BufferDesc *buffer = GetBufferDescriptor(id);
-	uint32		state = LockBufHdr(buffer);
+	uint64		state = LockBufHdr(buffer);
+	bool		is_closer = (goal - (int) BUF_STATE_GET_USAGECOUNT(state)) * step > 0;
 
-	if ((goal - (int) BUF_STATE_GET_USAGECOUNT(state)) * step > 0)
-		state += step * BUF_USAGECOUNT_ONE;
-	UnlockBufHdr(buffer, state);
+	pgraft_unlock_buffer(buffer, state, is_closer ? step * (int64) BUF_USAGECOUNT_ONE : 0);
 }
 
 /*
@@ -115,7 +117,7 @@ pgraft_keep_hot_buffers(HTAB *groups)
 static bool
 is_unused(BufferDesc *buffer)
 {
-	return (pg_atomic_read_u32(&buffer->state) & (BUF_REFCOUNT_MASK | BUF_USAGECOUNT_MASK)) == 0;
+	return (pgraft_buffer_state(buffer) & (BUF_REFCOUNT_MASK | BUF_USAGECOUNT_MASK)) == 0;
 }
 
 /* Tries to have so many unused buffers on the free list, and returns how many of them there are. */
@@ -125,12 +127,12 @@ pgraft_free_unused_buffers(int64 wanted)
 	int64		count = 0;
 
 	for (int id = 0; id < NBuffers && count < wanted; id++)
-		count += GetBufferDescriptor(id)->freeNext != FREENEXT_NOT_IN_LIST && is_unused(GetBufferDescriptor(id));
+		count += pgraft_is_on_free_list(GetBufferDescriptor(id)) && is_unused(GetBufferDescriptor(id));
 	for (int id = 0; id < NBuffers && count < wanted; id++)
 	{
 		BufferDesc *buffer = GetBufferDescriptor(id);
 
-		if (buffer->freeNext == FREENEXT_NOT_IN_LIST && is_unused(buffer))
+		if (!pgraft_is_on_free_list(buffer) && is_unused(buffer))
 		{
 			StrategyFreeBuffer(buffer);
 			count++;

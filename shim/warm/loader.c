@@ -16,8 +16,8 @@
 
 #include "access/relation.h"
 #include "access/xact.h"
+#include "compat_buffers.h"
 #include "postmaster/interrupt.h"
-#include "storage/buf_internals.h"
 #include "storage/lmgr.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"

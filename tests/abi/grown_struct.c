@@ -4,12 +4,13 @@
  *
  * It is preloaded before pgraft.  For PGPROC, pgraft's own check then sees a longer array.  The
  * server's functions for the other sizes cannot be replaced, so the check is compiled once more
- * here, with functions that add to their answers.
+ * here, with functions that add to their answers.  On PostgreSQL 19 it asks for less instead.
  */
 #include "postgres.h"
 
 #include "replication/slot.h"
 #include "replication/walsender.h"
+#include "storage/shmem.h"
 #include "utils/guc.h"
 
 static Size
@@ -20,6 +21,8 @@ growth(const char *name)
 
 #define WalSndShmemSize() (WalSndShmemSize() + growth("WalSnd") * max_wal_senders)
 #define ReplicationSlotsShmemSize() (ReplicationSlotsShmemSize() + growth("ReplicationSlot") * max_replication_slots)
+#define ShmemInitStruct(name, size, found) \
+	ShmemInitStruct(name, (size) - growth((name)[0] == 'W' ? "WalSnd" : "ReplicationSlot"), found)
 #define pgraft_check_struct_sizes check_grown_sizes
 #include "shared/struct_sizes.c"
 

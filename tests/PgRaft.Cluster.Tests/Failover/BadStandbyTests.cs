@@ -218,6 +218,33 @@ public sealed class BadStandbyTests : ServerTest
         Assert.NotSame(old, await cluster.PrimaryAsync());
     }
 
+    // From PostgreSQL 19 on, a promotion waits for every session.
+    [Fact]
+    [Trait("Category", "release")]
+    [Trait("Category", "versions")]
+    public async Task A_client_that_does_not_read_holds_up_no_promotion()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (old, standbys) = (cluster.Servers[1], cluster.Servers.Servers.Skip(1).ToArray());
+
+        // The program that gets the rows reads none, and ends with the server.
+        var readers = standbys.Select(s => Command.TryRunPostgresAsync(
+            TestRun.BinDirectory, "psql", "-X", "-d", $"{Standby.ConnectionTo(s)} dbname=postgres",
+            "-c", $"\\o | tail --pid=$(head -n 1 {s.DataDirectory}/postmaster.pid) -f /dev/null",
+            "-c", "COPY (SELECT repeat('x', 9999), generate_series(1, 99999)) TO STDOUT")).ToArray();
+        await Task.WhenAll(standbys.Select(s => Poll.UntilAsync(
+            "the session waits", () => s.ScalarAsync<bool>(
+                "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'ClientWrite'"))));
+
+        await old.KillAsync();
+
+        Assert.NotSame(old, await cluster.PrimaryAsync());
+        Assert.DoesNotContain(readers, reader => reader.IsCompleted);
+        await Task.WhenAll(standbys.Select(s => s.KillAsync()));
+        await Task.WhenAll(readers);
+    }
+
     [Fact]
     public async Task A_slow_promotion_cancels_no_query_that_is_not_in_its_way()
     {

@@ -3,6 +3,7 @@ using Npgsql;
 
 using PgRaft.Cluster.Tests.Columns;
 using PgRaft.Cluster.Tests.Harness;
+using PgRaft.Cluster.Tests.Support;
 
 namespace PgRaft.Cluster.Tests;
 
@@ -99,6 +100,7 @@ public sealed class ClusterSettingsTests : ServerTest
     [Trait("Category", "versions")]
     public async Task A_value_that_fails_only_in_recovery_gives_way_to_the_one_before()
     {
+        Assert.SkipWhen(await StandbyDecoding.IsOnDemandAsync(), "that value works from 19 on");
         var server = (await StartAsync(1)).Servers[1];
         await server.ExecuteAsync("ALTER SYSTEM SET wal_level = logical");
         await server.KillAsync();

@@ -97,7 +97,8 @@ public sealed class SlotTests : ServerTest
     public async Task Decoding_on_a_standby_waits_for_the_other_standbys_and_delays_no_shutdown()
     {
         await StandbyDecoding.RequireAsync();
-        var (cluster, primary) = await StartAsync("'strict', 2, '2 min'");
+        var (cluster, primary) = await StartAsync(
+            "'strict', 2, '2 min'", s => s.Settings["wal_level"] = "logical");
         var standby = cluster.Servers[2];
         await StandbyDecoding.CreateSlotAsync(standby, primary);
         await Poll.UntilAsync("commits wait for both", () => primary.ScalarAsync<bool>(
@@ -318,8 +319,11 @@ public sealed class SlotTests : ServerTest
     [Trait("Category", "slow")]
     public async Task A_slot_that_is_not_kept_is_a_finding_and_copies_go_with_the_management()
     {
+        var (name, tooLow, enough) = await StandbyDecoding.IsOnDemandAsync()
+            ? ("max_replication_slots", "2", "10")
+            : ("wal_level", "replica", "logical");
         var (cluster, primary) = await StartAsync(
-            "'sync'", s => s.Settings["wal_level"] = s.NodeId == 3 ? "replica" : "logical");
+            "'sync'", s => s.Settings[name] = s.NodeId == 3 ? tooLow : enough);
         await Consumers.CreateSlotAsync(primary, "cdc");
 
         await cluster.Servers[3].WaitForLogAsync("\"cdc\" of the primary cannot be kept");
@@ -331,6 +335,18 @@ public sealed class SlotTests : ServerTest
             await primary.ExecuteAsync(
                 "SELECT pg_create_logical_replication_slot('plain', 'pgoutput')");
             Assert.Contains("\"plain\" would not survive", await FindingsAsync(primary));
+        }
+
+        // A standby that tried to copy this slot of PostgreSQL's own would stop streaming.
+        if (await Consumers.VersionOfAsync(primary) >= 19)
+        {
+            await primary.ExecuteAsync("""
+                CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p
+                    WITH (connect = false, retain_dead_tuples)
+                """);
+            await HaveSlotsAsync([primary], "cdc pg_conflict_detection plain");
+            await Consumers.CreateSlotAsync(primary, "later");
+            await HaveSlotsAsync([cluster.Servers[2]], "cdc later");
         }
 
         foreach (var server in cluster.Servers.Servers)
@@ -394,8 +410,13 @@ public sealed class SlotTests : ServerTest
     private async Task<(ManagedCluster Cluster, TestServer Primary)> StartAsync(
         string rules, Action<TestServer>? configure = null)
     {
+        string level = await StandbyDecoding.IsOnDemandAsync() ? "replica" : "logical";
         var cluster = await ManagedCluster.StartAsync(
-            configure: configure ?? (s => s.Settings["wal_level"] = "logical"),
+            configure: s =>
+            {
+                s.Settings["wal_level"] = level;
+                configure?.Invoke(s);
+            },
             prepare: s => s.ExecuteAsync("CREATE TABLE load (client int, number int)"));
         Keep(cluster.Servers);
         await cluster.Servers[1].ExecuteAsync($"SELECT pgraft_configure_failover({rules})");
@@ -408,7 +429,6 @@ public sealed class SlotTests : ServerTest
         string archive = await TestRun.NewDirectoryAsync("archive");
         var (cluster, primary) = await StartAsync(rules, s =>
         {
-            s.Settings["wal_level"] = "logical";
             s.Settings["archive_mode"] = "on";
             s.Settings["archive_command"] = $"'cp %p {archive}/$$ && mv {archive}/$$ {archive}/%f'";
             s.Settings["restore_command"] = $"'cp {archive}/%f %p'";

@@ -1,11 +1,15 @@
-// Logical slots on a standby, which PostgreSQL has from 16 on.
+// Logical slots on a standby, which PostgreSQL has from 16 on, and the wal_level that they need.
 // Threading: any. Failure: as Poll.
+using System.Globalization;
+
 namespace PgRaft.Cluster.Tests.Support;
 
 internal static class StandbyDecoding
 {
-    public static async Task<bool> ExistsAsync() =>
-        (await Command.RunPostgresAsync("postgres", "-V")).Split(' ', '.')[2] is not ("14" or "15");
+    public static async Task<bool> ExistsAsync() => await MajorAsync() >= 16;
+
+    /// <summary>Whether a logical slot switches decoding on with wal_level = replica.</summary>
+    public static async Task<bool> IsOnDemandAsync() => await MajorAsync() >= 19;
 
     /// <summary>Skips the test on older versions.</summary>
     public static async Task RequireAsync() =>
@@ -20,4 +24,8 @@ internal static class StandbyDecoding
             "SELECT pg_log_standby_snapshot() IS NOT NULL") && creation.IsCompleted);
         await creation;
     }
+
+    private static async Task<int> MajorAsync() => int.Parse(
+        (await Command.RunPostgresAsync("postgres", "-V")).Split(' ')[2][..2],
+        CultureInfo.InvariantCulture);
 }
