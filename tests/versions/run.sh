@@ -2,7 +2,7 @@
 # Proves pgraft on the major versions of PostgreSQL that the other tests do not run on.
 #
 #   tests/versions/run.sh [VERSION]...     (default: all supported ones but PG_CONFIG's)
-#   tests/versions/run.sh --core           the oldest and the newest, with fewer tests
+#   tests/versions/run.sh --core           14 and 18 with fewer tests; for all others the shim is only compiled
 #   tests/versions/run.sh [--core] --stage only installs them, and builds the shim for each
 #
 # On each: the shim builds without a warning, a private copy of PostgreSQL loads it, the SQL tier is
@@ -18,7 +18,7 @@
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
 . "$PGRAFT_ROOT/build/test-tiers.sh"
 
-readonly SUPPORTED=(14 15 16 17 18)
+readonly SUPPORTED=(14 15 16 17 18 19) CORE_VERSIONS=(18 14)
 readonly AT_ONCE=2 CLASSES_AT_ONCE=2
 readonly LIMIT_SECONDS=1200
 readonly RESULTS=$PGRAFT_ROOT/artifacts/results
@@ -43,9 +43,25 @@ main_version()
 # Those that take longest first.
 other_versions()
 {
-    local count=$((${#SUPPORTED[@]} - 1))
-    [ -z "$is_core" ] || count=1
-    printf '%s\n' "${SUPPORTED[-1]}" "${SUPPORTED[@]:0:count}" | grep -vx "$(main_version)"
+    local -a versions=("${SUPPORTED[@]}")
+    [ -z "$is_core" ] || versions=("${CORE_VERSIONS[@]}")
+    printf '%s\n' "${versions[@]}" | sort -rn | grep -vx "$(main_version)"
+}
+
+# Builds the shim for each version that is not run, which counts as one test.  Nothing is optimized,
+# because that would take most of the time.
+compile_remaining()
+{
+    local version config
+    for version in $(printf '%s\n' "${SUPPORTED[@]}" | grep -vxF "$(main_version && other_versions)"); do
+        {
+            config=$("$PGRAFT_ROOT/build/postgres.sh" "$version") &&
+                COPT='-O0 -g0 -U_FORTIFY_SOURCE' make -s -j"$AT_ONCE" -C "$PGRAFT_ROOT" shim PG_CONFIG="$config" \
+                    SHIM_DIR="$PGRAFT_ROOT/artifacts/shim/unoptimized-$version" &&
+                echo '1 passed, 0 failed, 0 skipped'
+        } >"$(report_of "$version")" 2>&1 || :
+        count_results "$version" 1
+    done
 }
 
 build_once()
@@ -196,11 +212,13 @@ main()
         for version in $(other_versions); do
             (MAKEFLAGS=-j$AT_ONCE stage_version "$version")
         done
+        compile_remaining
         return
     fi
     export DOTNET_TieredPGO=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
     export PGRAFT_TIME_LIMITS=${PGRAFT_TIME_LIMITS:-off}
     build_once >&2
+    compile_remaining
     test_versions "${versions[@]}"
     if [ ${#versions[@]} -ge 2 ]; then
         say "== together: running"
