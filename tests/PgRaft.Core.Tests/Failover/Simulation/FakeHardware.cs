@@ -21,7 +21,7 @@ public enum FakeDisk
     Starved,
 }
 
-internal sealed class FakeHardware(Clock clock)
+internal sealed class FakeHardware(Clock clock, Node node)
 {
     private const int RoundMs = 1000;
     private const int FlapEveryMs = 2300;
@@ -56,29 +56,29 @@ internal sealed class FakeHardware(Clock clock)
     public void Heal() => (Disk, IsFlapping, LossPercent, Poolers) = (default, false, 0, default);
 
     /// <summary>How long lost packets delay a message that is sent now.</summary>
-    public int LossDelayMs() => IsFlapping && clock.NowMs % FlapEveryMs < FlapMs
-        ? FlapMs - (int)(clock.NowMs % FlapEveryMs)
+    public int LossDelayMs() => IsFlapping && node.NowMs % FlapEveryMs < FlapMs
+        ? FlapMs - (int)(node.NowMs % FlapEveryMs)
         : LossPercent > 0 && clock.Chance(LossPercent) ? 200 : 0;
 
     public ProbeState? Look()
     {
-        if (IsProbed && clock.NowMs >= _nextRoundMs)
+        if (IsProbed && node.NowMs >= _nextRoundMs)
         {
             _probe = Disk switch
             {
-                FakeDisk.Sound => new() { ProvenMs = clock.NowMs },
+                FakeDisk.Sound => new() { ProvenMs = node.NowMs },
                 FakeDisk.Failing => new() { Failure = ("data", "Read-only file system") },
                 FakeDisk.Starved => _probe with { Awaited = 0 },
                 _ => _probe with
                 {
                     Disk = "data",
                     Awaited = _nextRoundMs + 1,
-                    DeviceWrites = Disk == FakeDisk.Saturated ? clock.NowMs
+                    DeviceWrites = Disk == FakeDisk.Saturated ? node.NowMs
                         : Disk == FakeDisk.Hanging ? 1
                         : 0,
                 },
             };
-            _nextRoundMs = _probe.Awaited == 0 ? clock.NowMs + RoundMs : _nextRoundMs;
+            _nextRoundMs = _probe.Awaited == 0 ? node.NowMs + RoundMs : _nextRoundMs;
         }
 
         return IsProbed ? _probe : null;

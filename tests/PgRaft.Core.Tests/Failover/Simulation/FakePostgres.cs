@@ -294,7 +294,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
         KeptSessions = Idle.Kept,
         IsEnding = IsEnding,
         IsShuttingDown = IsShuttingDown,
-        StalledMs = _clock.NowMs - StalledSinceMs ?? 0,
+        StalledMs = node.NowMs - StalledSinceMs ?? 0,
         Standbys = _standbys.Count == 0 ? [] : [.. _standbys.Select(s => s.AsFollower())],
         Permit = Permit,
         Token = _token,
@@ -362,7 +362,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
         {
             _committingLsn = 0;
         }
-        else if (_committingLsn != 0 && Permit.EndMs > _clock.NowMs && IsConfirmed(_committingLsn))
+        else if (_committingLsn != 0 && Permit.EndMs > node.NowMs && IsConfirmed(_committingLsn))
         {
             if (Permit.Epoch == _committingEpoch)
             {
@@ -375,7 +375,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
         }
 
         bool commits =
-            !IsIdle && _committingLsn == 0 && !Permit.IsOpen && Permit.Allows(_clock.NowMs);
+            !IsIdle && _committingLsn == 0 && !Permit.IsOpen && Permit.Allows(node.NowMs);
         if (commits || (!IsIdle && _clock.Chance(5)))
         {
             Wal = Wal with { EndLsn = Wal.EndLsn + 1 };

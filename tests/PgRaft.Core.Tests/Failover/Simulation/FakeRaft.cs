@@ -11,6 +11,8 @@ internal sealed class FakeLeader(Node node)
 {
     public Node Node => node;
 
+    public long NowMs => node.NowMs;
+
     public MemberState Worker { get; } = node.Member!;
 
     /// <summary>Null until the first member has reported.</summary>
@@ -115,14 +117,14 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
             bool isAnswered = leader.BelievesItLeads && !leader.Node.IsFrozen
                 && (report.Role != ServerRole.Primary || IsConfirmed(leader));
             var answer = isAnswered
-                ? MachineOf(leader).OnReport(report, ViewOf(leader), _clock.NowMs)
+                ? MachineOf(leader).OnReport(report, ViewOf(leader), leader.NowMs)
                 : null;
 
             // The status is costly, and only a server with unarchived WAL decides by it.
             if (answer is not null && node.Server.Unarchived > 0
                 && ViewOf(leader) is { State: { } state } view)
             {
-                var status = MachineOf(leader).GetStatus(state, view, _clock.NowMs);
+                var status = MachineOf(leader).GetStatus(state, view, leader.NowMs);
                 answer = answer with { Status = status };
             }
 
@@ -141,10 +143,10 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
 
         try
         {
-            var given = order(new OperatorOrders(machine, State, cluster.Ids, _clock.NowMs));
+            var given = order(new OperatorOrders(machine, State, cluster.Ids, Leader.NowMs));
             Commit(machine.Recorded(
                 given with { OrderedBy = Caller }, ViewOf(Leader) with { State = State },
-                _clock.NowMs));
+                Leader.NowMs));
             return true;
         }
         catch (PgraftException e)
@@ -155,10 +157,10 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
     }
 
     public bool Survives(int[] lost) => SurvivalCheck.Survives(
-        State!, Leader!.Machine!.Observe(State!, ViewOf(Leader), _clock.NowMs), lost);
+        State!, Leader!.Machine!.Observe(State!, ViewOf(Leader), Leader.NowMs), lost);
 
     public DatabaseStatus GetStatus() =>
-        Leader!.Machine!.GetStatus(Leader.Node.State!, ViewOf(Leader), _clock.NowMs);
+        Leader!.Machine!.GetStatus(Leader.Node.State!, ViewOf(Leader), Leader.NowMs);
 
     private void AnswerReplica(
         Node node, FakeLeader leader, DatabaseReport report, int backMs,
@@ -166,13 +168,13 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
     {
         var (state, worker) = (leader.Node.State, node.Member);
         var answer = IsConfirmed(leader)
-            && MachineOf(leader).OnReplicaReport(report, ViewOf(leader), _clock.NowMs) is { } given
+            && MachineOf(leader).OnReplicaReport(report, ViewOf(leader), leader.NowMs) is { } given
             ? given with
             {
                 Members =
                 [
                     .. cluster.Ids.Select(
-                        id => MemberRows.Of(leader.Machine!, state!, id, _clock.NowMs)),
+                        id => MemberRows.Of(leader.Machine!, state!, id, leader.NowMs)),
                 ],
             }
             : null;
@@ -231,7 +233,7 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
     }
 
     private LeaderState MachineOf(FakeLeader leader) => leader.Machine ??=
-        new LeaderState(leader.Node.Id, leader.Node.Contact, leader.Node.State, _clock.NowMs);
+        new LeaderState(leader.Node.Id, leader.Node.Contact, leader.Node.State, leader.NowMs);
 
     private ClusterView ViewOf(FakeLeader leader) =>
         new(leader.Node.State, cluster.Ids, DataVersions.Newest, _clock.NowMs);
@@ -243,7 +245,7 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
             return;
         }
 
-        var order = leader.Machine.Step(ViewOf(leader), _clock.NowMs);
+        var order = leader.Machine.Step(ViewOf(leader), leader.NowMs);
         if (order.MustYield)
         {
             _unwilling = leader.Node;

@@ -14,6 +14,10 @@ internal sealed class Invariants(SimulatedCluster cluster)
 
     public long Commits { get; private set; }
 
+    /// <summary>Those that a server has acknowledged although its successor lacks them. Only a
+    /// stopped clock in async mode allows that.</summary>
+    public long CommitsAfterReplacement { get; private set; }
+
     /// <summary>How many standbys strict mode has promised the clients.</summary>
     public int PromisedCopies { get; set; }
 
@@ -31,11 +35,16 @@ internal sealed class Invariants(SimulatedCluster cluster)
     {
         var server = node.Server;
         Require(!node.IsReplica, "a read replica has a permit");
+        if (HasPermitFromBeforeStop(node) && IsReplaced(node))
+        {
+            return;
+        }
+
         foreach (var other in cluster.Nodes)
         {
             Require(
                 other == node || other.Server.Permit.IsOpen
-                    || other.Server.Permit.EndMs <= cluster.Clock.NowMs,
+                    || other.Server.Permit.EndMs <= other.NowMs || HasPermitFromBeforeStop(other),
                 "two servers have a permit at once");
         }
 
@@ -48,6 +57,16 @@ internal sealed class Invariants(SimulatedCluster cluster)
 
     public void OnAcknowledged(Node primary, in FakeWal wal)
     {
+        if (HasPermitFromBeforeStop(primary) && IsReplaced(primary))
+        {
+            bool isLost = !cluster.Primary.Server.Wal.Contains(wal);
+            Require(
+                !isLost || cluster.State!.Mode == SyncMode.Async,
+                "a replaced primary acknowledges a commit that its successor lacks");
+            CommitsAfterReplacement += isLost ? 1 : 0;
+            return;
+        }
+
         int copies = 0;
         bool hasLeftZone = primary.Zone is null
             || cluster.Nodes.All(n => n.IsWitness || n.Zone == primary.Zone);
@@ -95,4 +114,11 @@ internal sealed class Invariants(SimulatedCluster cluster)
             "rewinds and copies take the majority away");
         Require(!node.Server.IsDelayed, "a delayed standby is replaced");
     }
+
+    // This is the one exception that the manual makes: such a permit ends late.
+    private bool HasPermitFromBeforeStop(Node node) =>
+        node.Server.Permit.EndMs <= node.LastStopMs + Permits.LengthMs(cluster.State!);
+
+    private bool IsReplaced(Node node) =>
+        cluster.State is { Phase: EpochPhase.Running } state && state.Primary != node.Id;
 }

@@ -15,6 +15,8 @@ internal sealed class Node
     private readonly List<Action> _deferred = [];
     private UpstreamChecks _checks;
     private long _nextListMs;
+    private long _missedMs;
+    private long? _stoppedAtMs;
     private int _pause;
     private bool _isPausing;
     private bool _isWoken;
@@ -25,10 +27,16 @@ internal sealed class Node
         (_cluster, _clock, Id) = (cluster, cluster.Clock, id);
         _checks = new UpstreamChecks(id);
         Server = new FakePostgres(cluster, this);
-        Hardware = new FakeHardware(_clock);
+        Hardware = new FakeHardware(_clock, this);
     }
 
     public int Id { get; }
+
+    /// <summary>This machine's monotonic clock.</summary>
+    public long NowMs => _stoppedAtMs ?? _clock.NowMs - _missedMs;
+
+    /// <summary>The same clock when it last stopped; 0 = it never has.</summary>
+    public long LastStopMs { get; private set; }
 
     public FakePostgres Server { get; }
 
@@ -107,10 +115,19 @@ internal sealed class Node
         Kill();
     }
 
-    public void Freeze() => IsFrozen = true;
+    /// <summary>If the clock does not stop, the machine sees it jump when it thaws.</summary>
+    public void Freeze(bool stopsClock = false)
+    {
+        IsFrozen = true;
+        if (stopsClock)
+        {
+            _stoppedAtMs = LastStopMs = NowMs;
+        }
+    }
 
     public void Thaw()
     {
+        (_missedMs, _stoppedAtMs) = (_clock.NowMs - NowMs, null);
         IsFrozen = false;
         _deferred.ForEach(action => After(0, action));
         _deferred.Clear();
@@ -208,13 +225,13 @@ internal sealed class Node
         var order = member.Step(
             new MemberInput(
                 state, Server.GetState(), Record, _cluster.Ids, settings, _checks.Results,
-                _clock.NowMs - Server.HangsSinceMs ?? 0)
+                NowMs - Server.HangsSinceMs ?? 0)
             {
                 Generation = Generation,
                 Met = Met,
                 AnsweredCheck = _checks.Answered,
             },
-            _clock.NowMs);
+            NowMs);
         _cluster.Invariants.OnDecision(this, order);
         if (order is MemberOrder.Ask(var report))
         {
@@ -233,7 +250,7 @@ internal sealed class Node
     {
         PromisedEpoch = Math.Max(PromisedEpoch, report.ReportedEpoch);
         report = _cluster.Raft.IsChosenBy(this) ? report with { HasChosenLeader = true } : report;
-        long askedMs = _clock.NowMs;
+        long askedMs = NowMs;
         if (Leader?.Node != this && Hardware.LossDelayMs() is > 0 and var delayMs)
         {
             Later(member, delayMs, () => Send(member, report, askedMs));
@@ -246,7 +263,7 @@ internal sealed class Node
 
     private void Send(MemberState member, DatabaseReport report, long askedMs)
     {
-        var (leaderId, isRepeated) = (Leader?.Node.Id ?? 0, _clock.NowMs > askedMs);
+        var (leaderId, isRepeated) = (Leader?.Node.Id ?? 0, NowMs > askedMs);
         _cluster.Raft.Ask(this, report, (answer, leader) =>
         {
             if (Member != member)
@@ -254,7 +271,7 @@ internal sealed class Node
                 return;
             }
 
-            long nowMs = _clock.NowMs;
+            long nowMs = NowMs;
             member.OnExchange(
                 new(leaderId, nowMs - askedMs, answer is not null, isRepeated), nowMs);
             if (leaderId == Id && _cluster.Nodes.FirstOrDefault(n => n.Id == State?.Primary) is
@@ -267,7 +284,7 @@ internal sealed class Node
             {
                 if (leader != this)
                 {
-                    Contact.OnAnswer(answer, leader!.Id, State, _clock.NowMs);
+                    Contact.OnAnswer(answer, leader!.Id, State, NowMs);
                 }
 
                 foreach (var order in member.OnAnswer(answer, State))
@@ -290,13 +307,13 @@ internal sealed class Node
     private void CheckUpstreams(MemberState member)
     {
         bool hasChanged = _wasReceiving != Server.IsReceiving;
-        if ((_clock.NowMs < _nextListMs && !hasChanged) || State is not { IsSteady: true }
+        if ((NowMs < _nextListMs && !hasChanged) || State is not { IsSteady: true }
             || IsWitness)
         {
             return;
         }
 
-        (_nextListMs, _wasReceiving) = (_clock.NowMs + ListMs, Server.IsReceiving);
+        (_nextListMs, _wasReceiving) = (NowMs + ListMs, Server.IsReceiving);
         DatabaseRow[] up =
         [
             .. _cluster.Nodes.Where(n => n.Id == State.Primary
@@ -304,7 +321,7 @@ internal sealed class Node
                         && SimulatedCluster.CanReach(this, n)))
                 .Select(n => new DatabaseRow(n.Id, "standby", null, null, null, null, "at", null)),
         ];
-        if (_checks.Begin(up, Server.GetState(), _clock.NowMs, member.Answer.WantedCheck)
+        if (_checks.Begin(up, Server.GetState(), NowMs, member.Answer.WantedCheck)
             && !DoChecksHang)
         {
             Later(member, _clock.Between(5, 50), () =>
@@ -312,7 +329,7 @@ internal sealed class Node
                 _checks.OnResults(
                     _checks.Targets.Select(
                         t => (t.NodeId, ReachOf(_cluster[t.NodeId]), (string?)"no")),
-                    _clock.NowMs);
+                    NowMs);
                 Wake();
             });
         }
@@ -338,7 +355,7 @@ internal sealed class Node
                 break;
             case MemberOrder.SetPermit(var permit, _):
                 Server.Permit = permit;
-                if (permit.EndMs > _clock.NowMs)
+                if (permit.EndMs > NowMs)
                 {
                     _cluster.Invariants.OnPermit(this);
                 }

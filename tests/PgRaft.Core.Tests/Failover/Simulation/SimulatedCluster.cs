@@ -175,7 +175,7 @@ internal sealed class SimulatedCluster
         }
 
         Raft.Leader!.Machine!.OnForcedFailover(
-            State!, acceptsLoss: true, FakeRaft.Caller, Clock.NowMs);
+            State!, acceptsLoss: true, FakeRaft.Caller, Raft.Leader.NowMs);
         Invariants.OnLossAccepted();
         return true;
     }
@@ -190,13 +190,14 @@ internal sealed class SimulatedCluster
     }
 
     /// <summary>As pgraft.cluster shows it.</summary>
-    public DatabaseRow Row(int id) => MemberRows.Of(Raft.Leader!.Machine!, State!, id, Clock.NowMs);
+    public DatabaseRow Row(int id) =>
+        MemberRows.Of(Raft.Leader!.Machine!, State!, id, Raft.Leader.NowMs);
 
     private bool IsSettled()
     {
         if (State is not { Phase: EpochPhase.Running, Successor: 0, Quorums: [var quorum] }
             || State.OpenEvent != 0
-            || !Primary.Server.Permit.Allows(Clock.NowMs) || Raft.Leader?.Machine is null)
+            || !Primary.Server.Permit.Allows(Primary.NowMs) || Raft.Leader?.Machine is null)
         {
             return false;
         }
