@@ -35,7 +35,7 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
             show($"{what}: {result.Text}{(result.IsMet ? "" : ": MISSED")}");
         }
 
-        await WithClusterAsync(3, null, output, async run =>
+        await WithClusterAsync(3, null, output, show, async run =>
         {
             Report("the primary's host", new(2.2, 2.5), await run.MeasureAsync(times, PrimaryOf));
             await (await run.SettledAsync()).ExecuteAsync(Quiet);
@@ -46,25 +46,28 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
                 "the same with the hosts in order, where a lost one costs 2 s", new(2.2, 2.5),
                 await run.MeasureAsync(times, PrimaryOf));
         });
-        await WithClusterAsync(5, "AABBC", output, async run => Report(
+        await WithClusterAsync(5, "AABBC", output, show, async run => Report(
             "of 2 + 2 + 1, the primary and each other server in turn", new(Longest: 5),
             await run.MeasureAsync(
                 times, (primary, others, turn) => [primary, others[turn % others.Length]])));
         return isMet ? 0 : 1;
     }
 
-    /// <summary>Starts a managed database with defaults, each server on a host of its own.
+    /// <summary>Has the program make a cluster with defaults, each server on a host of its own.
     /// </summary>
     public static async Task<(HostNetwork, ManagedCluster)> StartAsync(int size, string? zones)
     {
         var (network, reason) = await HostNetwork.TryCreateAsync(size);
         return network is null ? throw new InvalidOperationException(reason) : (
             network,
-            await ManagedCluster.ByHandAsync(
+            await ManagedCluster.InitAsync(
                 size, placeOf: network.PlaceOf, hasDefaults: true, configure: server =>
                 {
-                    server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB";
-                    server.Settings["pgraft.zone"] = $"'{zones?[server.NodeId - 1]}'";
+                    PauseRun.UseDefaults(server);
+                    if (zones is not null)
+                    {
+                        server.Settings["pgraft.zone"] = $"'{zones[server.NodeId - 1]}'";
+                    }
                 }));
     }
 
@@ -72,7 +75,8 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
         [primary];
 
     private static async Task WithClusterAsync(
-        int size, string? zones, string output, Func<HostLossRun, Task> measure)
+        int size, string? zones, string output, Action<string> show,
+        Func<HostLossRun, Task> measure)
     {
         var (network, cluster) = await StartAsync(size, zones);
         await using (network)
@@ -80,6 +84,7 @@ internal sealed class HostLossRun(HostNetwork network, ManagedCluster cluster, I
         {
             try
             {
+                await PauseRun.DescribeAsync(cluster, show);
                 await using var load = await InsertLoad.StartAsync(cluster);
                 await measure(new HostLossRun(network, cluster, load));
                 await load.StopAsync();

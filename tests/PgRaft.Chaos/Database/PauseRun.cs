@@ -1,5 +1,6 @@
 // Measures for how long no insert is acknowledged when the primary of a managed database is lost or
-// changed, many times over, and judges the figures. The limits are for an idle machine.
+// changed, many times over, and judges the figures. The program makes the cluster, which has the
+// defaults of initdb and of pgraft. The limits are for an idle machine.
 //
 // A change returns what brings its server back. Threading: one task, beside the load. Failure: what
 // does not happen in time throws.
@@ -26,11 +27,8 @@ internal sealed class PauseRun(
     /// <returns>0 when all limits are kept, else 1.</returns>
     public static async Task<int> RunAsync(int times, string output, Action<string> show)
     {
-        // pg_rewind copies all of the primary's WAL, and each timeline leaves a file there.
-        await using var cluster = await ManagedCluster.ByHandAsync(
-            configure: server =>
-                server.Settings["max_wal_size"] = server.Settings["min_wal_size"] = "32MB",
-            hasDefaults: true);
+        await using var cluster =
+            await ManagedCluster.InitAsync(configure: UseDefaults, hasDefaults: true);
         await using var load = await InsertLoad.StartAsync(cluster);
         try
         {
@@ -40,6 +38,26 @@ internal sealed class PauseRun(
         {
             cluster.SaveLogs(output);
             throw;
+        }
+    }
+
+    /// <summary>Takes back what the harness sets to make tests cheaper.</summary>
+    public static void UseDefaults(TestServer server) => Array.ForEach(
+        ["fsync", "shared_buffers", "max_connections"], name => server.Settings.Remove(name));
+
+    /// <summary>Says what is measured, as each server reports it.</summary>
+    public static async Task DescribeAsync(ManagedCluster cluster, Action<string> show)
+    {
+        foreach (var server in cluster.Servers.Servers)
+        {
+            show($"node {server.NodeId}: " + await server.ScalarAsync<string>(
+                """
+                SELECT string_agg(name || '=' || current_setting(name), ' ')
+                    || (SELECT format(' mode=%s failover_after=%s', mode, failover_after)
+                        FROM pgraft.failover)
+                FROM unnest('{fsync, shared_buffers, max_connections, max_wal_size, ssl,
+                    pgraft.tls_enabled}'::text[]) name
+                """));
         }
     }
 
@@ -56,6 +74,7 @@ internal sealed class PauseRun(
 
     private async Task<int> MeasureAllAsync()
     {
+        await DescribeAsync(cluster, show);
         await MeasureAsync("all processes of the primary killed", KillAsync, new(1.5, 2.0));
         await MeasureAsync("only its postmaster killed", KillPostmasterAsync, new(1.5, 2.5));
         Report("until its worker has ended", new TimeLimits(Longest: 1).Judge(_workerEnds));
@@ -181,7 +200,7 @@ internal sealed class PauseRun(
             await cluster.FollowedAsync(primary);
             await RemoveOldWalAsync(cluster, load, primary);
 
-            // Release 1.1, which is measured for comparison, does not see to that.
+            // The cluster does this too, but only a second after a change.
             if (await primary.ScalarAsync<bool>("SELECT pgraft_is_leader()"))
             {
                 await cluster.MakeLeaderAsync(cluster.Servers.Servers.Last(s => s != primary));
