@@ -64,6 +64,8 @@ packages_missing()
         /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || printf 'python3-psycopg2\n'
         [ -d /usr/lib/python3/dist-packages/sqlalchemy ] || printf 'python3-sqlalchemy\n'
         command -v npm >/dev/null || printf 'npm\n'
+        command -v curl >/dev/null || printf 'curl\n'
+        command -v socat >/dev/null || printf 'socat\n'
         extensions_missing
     fi
     if [ "$chosen" = long ] && needs_tools_of cli; then
@@ -91,7 +93,7 @@ servers_missing()
         [ ! -x "$TOOLS/usr/sbin/pgbouncer" ]; then
         printf 'pgbouncer\n'
     fi
-    [ "$chosen" != everyday ] && needs_tools_of cluster server || return 0
+    [ "$chosen" != everyday ] && needs_tools_of cli cluster server || return 0
     for tool in prometheus haproxy; do
         [ -x "/usr/bin/$tool" ] || [ -x "/usr/sbin/$tool" ] ||
             [ -n "$(find "$TOOLS" -path "*bin/$tool" 2>/dev/null)" ] || printf '%s\n' "$tool"

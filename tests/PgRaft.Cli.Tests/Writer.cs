@@ -10,23 +10,24 @@ internal sealed class Writer : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stop = new();
     private readonly List<int> _acknowledged = [];
-    private readonly Site[] _sites;
+    private readonly (string Address, int Port)[] _targets;
     private readonly Task _running;
     private TimeSpan _longestPause;
     private long _lastCommit;
 
-    private Writer(Site[] sites)
+    private Writer((string, int)[] targets)
     {
-        _sites = sites;
+        _targets = targets;
         _running = Task.Factory.StartNew(
             Run, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
     }
 
-    /// <summary>Returns after the first commit. The first site is the primary.</summary>
-    public static async Task<Writer> StartAsync(Site[] sites)
+    /// <summary>Returns after the first commit. The first site is the primary. With a port, the
+    /// client connects to a proxy on that port.</summary>
+    public static async Task<Writer> StartAsync(Site[] sites, int? port = null)
     {
         await sites[0].SqlAsync("CREATE TABLE written (i integer)");
-        var writer = new Writer(sites);
+        var writer = new Writer([.. sites.Select(site => (site.Address, port ?? site.Port))]);
         await writer.AwaitCommitAsync();
         return writer;
     }
@@ -50,7 +51,7 @@ internal sealed class Writer : IAsyncDisposable
         await _running;
     }
 
-    private async Task AwaitCommitAsync()
+    public async Task AwaitCommitAsync()
     {
         long now = Stopwatch.GetTimestamp();
         await Poll.UntilAsync(
@@ -62,11 +63,11 @@ internal sealed class Writer : IAsyncDisposable
     {
         for (int turn = 0, number = 0; !_stop.Token.WaitHandle.WaitOne(20); turn++)
         {
-            var site = _sites[turn % _sites.Length];
+            var (address, port) = _targets[turn % _targets.Length];
             try
             {
                 using var connection = new NpgsqlConnection(
-                    $"Host={site.Address};Port={site.Port};Username={TestRun.SuperUser};"
+                    $"Host={address};Port={port};Username={TestRun.SuperUser};"
                         + "Password=other;Database=postgres;Pooling=false;SSL Mode=Disable;"
                         + "GSS Encryption Mode=Disable;Server Compatibility Mode=NoTypeLoading");
                 connection.Open();

@@ -24,7 +24,9 @@ public sealed class CoverageTests
         ("releases.md", "sh (sources|apt|image|helm|check)", "uses.sh", null),
         ("installation.md", "sh install", "steps.sh", null),
         ("installation.md", "sh source", "install_tests.sh", "make install"),
-        ("from-patroni.md", "sh (primary|each|standby)", "PatroniTests.cs", null),
+        ("from-patroni.md", "sh (primary|each|standby|proxy)", "PatroniTests.cs", null),
+        ("from-patroni.md", "sh back (each|leader)", "PatroniTests.Back.cs", null),
+        ("os-upgrade.md", @"sh \w+", "OsUpgradeTests.cs", null),
         ("connect.md", "sh haproxy", "ProxyTests.cs", null),
         ("connect.md", "sh kernel", "DriverTests.cs", "4 >/proc/sys/net/ipv4/tcp_retries2"),
         ("backups.md", "sh bucket", "BucketBackupTests.cs", null),
@@ -61,6 +63,7 @@ public sealed class CoverageTests
         ["uses.sh"] = "test-downloads",
         ["three_members.sh"] = "test-release",
         ["DriverTests.cs"] = "test-long",
+        ["PatroniTests.Back.cs"] = "test-long",
     };
 
     private static readonly ILookup<string, string> TestFiles = Directory
