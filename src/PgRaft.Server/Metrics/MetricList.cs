@@ -1,4 +1,4 @@
-// All metrics there are. monitoring.md has the same list; a test compares the two, and what is
+// All metrics there are. metrics.md has the same list; a test compares the two, and what is
 // written with both. Threading: constants. Failure: none.
 using static PgRaft.Server.Metrics.MetricType;
 
@@ -278,7 +278,7 @@ internal static class MetricList
 
     public static readonly MetricInfo DatabaseSurvives = new(
         "pgraft_database_survives_servers", Gauge,
-        "While writes work: any so many further servers may be lost at once");
+        "While writes work: how many more servers may be lost at once, whichever they are");
 
     public static readonly MetricInfo DatabaseSurvivesZone = new(
         "pgraft_database_survives_zone", Gauge,

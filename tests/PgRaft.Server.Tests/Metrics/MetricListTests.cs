@@ -25,8 +25,7 @@ public partial class MetricListTests
     [Fact]
     public void The_documented_metrics_are_those_of_the_code()
     {
-        var documented = File.ReadLines(Path.Combine(Docs, "operate/monitoring.md"))
-            .SkipWhile(l => l != "## Metrics")
+        var documented = File.ReadLines(Path.Combine(Docs, "reference/metrics.md"))
             .Where(l => l.StartsWith("| `", StringComparison.Ordinal));
 
         Assert.Equal(MetricList.All.Select(RowOf), documented);

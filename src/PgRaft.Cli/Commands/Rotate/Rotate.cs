@@ -33,7 +33,7 @@ internal sealed class Rotate(SetupOptions options, LocalServer host, Output outp
 
     public ExitCode RunOnServer()
     {
-        var journal = Journal.Require(host, "security.md");
+        var journal = Journal.Require(host, "by-hand.md");
         using var turn = OperationTable.Rotation.Begin(host, output, options);
         int ownId = journal.Membership.Member.NodeId;
         if (_host.Pending is not { } secrets)
