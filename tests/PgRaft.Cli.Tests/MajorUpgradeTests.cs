@@ -77,8 +77,22 @@ public sealed class MajorUpgradeTests : PoolerTest
         await sites[1].ExpectAsync(3, "keeps a way back", "upgrade", "--to", "99");
         long term = long.Parse(await sites[0].SqlAsync("SELECT pgraft_get_term()"), null);
 
+        // The server ends the session that first tries to remove a node.
+        string ended = $"{sites[1].Data}.ended";
+        await sites[0].SqlAsync($"""
+            ALTER FUNCTION pgraft_remove_node RENAME TO remove_node;
+            CREATE FUNCTION pgraft_remove_node(integer) RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN
+                IF pg_stat_file('{ended}', true) IS NULL THEN
+                    COPY (SELECT) TO '{ended}';
+                    PERFORM pg_terminate_backend(pg_backend_pid());
+                END IF;
+                RETURN public.remove_node($1);
+            END $$
+            """);
+
         invitation = await sites[1].JsonAsync("upgrade", "--back");
 
+        Assert.True(File.Exists(ended));
         Assert.Equal("t", await sites[1].SqlAsync($"SELECT pgraft_get_term() > {term}"));
         Assert.True(Directory.Exists($"{invitation["old_data"]}/base"));
         await FollowAsync(invitation, sites[0], sites[2]);

@@ -4,6 +4,7 @@
 // connection (SCRAM with channel binding). So its certificate need not be known. Sessions are
 // read-only unless they say otherwise: a primary without a majority admits no others.
 // Threading: one thread at a time. Failure: CommandException.
+using System.Data;
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
@@ -78,6 +79,9 @@ internal sealed class Session : IDisposable
 
     /// <summary>Whether <see cref="Lasting"/> may answer without the server.</summary>
     public bool Recalls => _forward is not null;
+
+    /// <summary>Whether the server or the network has ended the connection.</summary>
+    public bool IsLost => _connection?.State == ConnectionState.Closed;
 
     /// <summary>How long an answer may take.</summary>
     public int Seconds { get; set; }

@@ -239,9 +239,23 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
 
         Options.Followers.Announce();
         SwitchOverTo(Plan.New.Server);
-        using var local = Wait.Get(
-            Output, Options.StallLimit, () => BackupRun.OpenPrimary(Plan.New.Server));
-        GenerationOn(Plan.New).RemoveOthers(local);
+        Wait.For(Output, Options.StallLimit, WhyNotAlone);
+    }
+
+    // A new primary hands Raft's leadership on. On busy hosts that can outlast its lease, and it
+    // then ends all sessions. So the removal continues in a new one.
+    private string? WhyNotAlone()
+    {
+        using var local = BackupRun.OpenPrimary(Plan.New.Server);
+        try
+        {
+            GenerationOn(Plan.New).RemoveOthers(local);
+            return null;
+        }
+        catch (CommandException e) when (local.IsLost)
+        {
+            return e.Message;
+        }
     }
 
     private void Stop()
