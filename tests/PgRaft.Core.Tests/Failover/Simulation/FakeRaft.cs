@@ -232,7 +232,7 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
         }
     }
 
-    private LeaderState MachineOf(FakeLeader leader) => leader.Machine ??=
+    private static LeaderState MachineOf(FakeLeader leader) => leader.Machine ??=
         new LeaderState(leader.Node.Id, leader.Node.Contact, leader.Node.State, leader.NowMs);
 
     private ClusterView ViewOf(FakeLeader leader) =>
