@@ -11,7 +11,7 @@
 
 # In each lane, tiers run in this order.
 readonly EVERYDAY_TIERS=(regress abi unit cli engine server cluster)
-readonly SLOW_TIERS=(unit engine server cluster cli chaos upgrade versions packages build verify)
+readonly SLOW_TIERS=(unit engine server cluster cli chaos upgrade versions hosts packages build verify)
 readonly RELEASE_TIERS=(unit engine cluster chaos upgrade versions packages)
 readonly LONG_TIERS=(unit engine cluster cli chaos)
 
@@ -99,7 +99,7 @@ script_of_tier()
 arguments_of_tier()
 {
     case $1,$2 in
-        slow,versions) printf '%s\n' --core ;;
+        slow,versions | slow,hosts) printf '%s\n' --core ;;
         slow,packages) printf '%s\n' rpm ;;
         release,packages) printf '%s\n' package clone archive ;;
     esac

@@ -100,7 +100,7 @@ stage_release()
 # Tiers with real servers share one private PostgreSQL.
 needs_stage()
 {
-    [ "$set_of_tests,$1" != everyday,cli ] && is_among "$1" abi regress cli cluster chaos upgrade versions packages build
+    [ "$set_of_tests,$1" != everyday,cli ] && is_among "$1" abi regress cli cluster chaos upgrade versions hosts packages build
 }
 
 # Gets what a tier needs besides its own project.
@@ -217,7 +217,7 @@ run_limited()
     # A flush of one test would hold up the members of all others.  A case of each feature, the server,
     # upgrades and all that measures have a real disk.
     case $set_of_tests,$tier in
-        long,* | everyday,cluster | *,server | *,upgrade | *,packages | *,build | *,verify) ;;
+        long,* | everyday,cluster | *,server | *,upgrade | *,hosts | *,packages | *,build | *,verify) ;;
         *) [ -z "$in_memory" ] || command+=(env "TMPDIR=$in_memory") ;;
     esac
     "${command[@]}" "$@" </dev/null 2>&1

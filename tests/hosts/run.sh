@@ -3,6 +3,7 @@
 # README and the manual there, as an administrator would.
 #
 #   tests/hosts/run.sh [bookworm] [trixie] [forky]       (Debian 12, 13 and 14; default: the first two)
+#   tests/hosts/run.sh --core                            only the README's commands, on this machine's Debian
 #
 # The steps in steps.sh are the life of one cluster, adoption.sh has two more, and kills.sh,
 # bad_days.sh, upgrade.sh, follow.sh and ansible.sh one each.
@@ -115,6 +116,11 @@ main()
 {
     local codename
     local -i passed=0 failed=0 skipped=0
+    if [ "${1:-}" = --core ]; then
+        LIVES=STEPS_OF_THE_README
+        set -- "$(. /etc/os-release && printf '%s\n' "${VERSION_CODENAME:-}")"
+        [ -n "$1" ] && [ -n "${MAJOR_OF[$1]:-}" ] || set -- trixie
+    fi
     [ $# -gt 0 ] || set -- bookworm trixie
     if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
         say "hosts: only root can do this, and only on Debian"
@@ -126,7 +132,7 @@ main()
     trap finish EXIT
     mkdir -m 1777 "$WORK/shared"
     install_missing_tools
-    build_drivers
+    [ "${LIVES:-}" = STEPS_OF_THE_README ] || build_drivers
     build_cutter
     for codename in "$@"; do
         run_release "$codename"

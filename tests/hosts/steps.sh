@@ -2,12 +2,16 @@
 # The life of a cluster on Debian hosts, in order.  Sourced by run.sh.  Commands are taken from the
 # README and the manual, so a page that names one which does not work fails here.
 
-# shellcheck disable=SC2034
-readonly STEPS=(
+readonly STEPS_OF_THE_README=(
     the_package_is_installed_on_hosts_that_have_been_running
     a_user_who_may_not_restart_the_unit_is_sent_to_sudo
     three_commands_of_the_readme_make_a_cluster_without_a_warning
     the_other_commands_of_the_readme_work
+)
+
+# shellcheck disable=SC2034
+readonly STEPS=(
+    "${STEPS_OF_THE_README[@]}"
     settings_are_changed_and_the_servers_restarted_inside_their_units
     a_crashed_primary_is_replaced_and_comes_back_by_itself
     all_hosts_come_back_after_a_reboot
