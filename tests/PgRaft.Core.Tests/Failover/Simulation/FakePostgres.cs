@@ -407,7 +407,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
         }
         else if (_source is not null && !SimulatedCluster.CanReach(node, cluster[_source.Id]))
         {
-            if (_clock.Chance(2))
+            if (_clock.Chance(cluster.ResetPercent))
             {
                 Disconnect();
             }

@@ -21,6 +21,10 @@ public sealed class PausedMachineScenarios
     public void A_pause_of_a_second_changes_no_primary(SyncMode mode, bool stopsClock) =>
         Assert.All(Clusters(mode), cluster =>
         {
+            cluster.ResetPercent = 0;
+            Pause(cluster, cluster[1], 500, stopsClock);
+            Assert.True(cluster[1].Server.Permit.Allows(cluster[1].NowMs));
+            cluster.Run(LongMs);
             Pause(cluster, cluster[1], 1000, stopsClock);
             cluster.Run(LongMs);
 

@@ -71,6 +71,9 @@ internal sealed class SimulatedCluster
     /// <summary>How many of a hundred orders and messages take up to a second.</summary>
     public int SlowPercent { get; set; }
 
+    /// <summary>In how many of a hundred ticks a stream from a silent host is reset.</summary>
+    public int ResetPercent { get; set; } = 2;
+
     /// <summary>How many of a hundred promotions take seconds.</summary>
     public int SlowPromotionPercent { get; set; } = 3;
 
