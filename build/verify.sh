@@ -157,7 +157,7 @@ check_durable_files()
 
 check_versions()
 {
-    no_match 'PG_VERSION_NUM' $(sources '*.c' '*.h' -- shim | grep -v '/compat\.h$')
+    no_match 'PG_VERSION_NUM' $(sources '*.c' '*.h' -- shim | grep -vE '/compat(_buffers)?\.h$')
 }
 
 code_files()
