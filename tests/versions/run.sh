@@ -2,7 +2,7 @@
 # Proves pgraft on the major versions of PostgreSQL that the other tests do not run on.
 #
 #   tests/versions/run.sh [VERSION]...     (default: all supported ones but PG_CONFIG's)
-#   tests/versions/run.sh --core           14 and 18 with fewer tests; for all others the shim is only compiled
+#   tests/versions/run.sh --core           14 and 18 with fewer tests; for those between the shim is only compiled
 #   tests/versions/run.sh [--core] --stage only installs them, and builds the shim for each
 #
 # On each: the shim builds without a warning, a private copy of PostgreSQL loads it, the SQL tier is
@@ -19,6 +19,9 @@
 . "$PGRAFT_ROOT/build/test-tiers.sh"
 
 readonly SUPPORTED=(14 15 16 17 18 19) CORE_VERSIONS=(18 14)
+
+# CI gets no version that only Debian's experimental suite has, because that may break on any day.
+readonly COMPILED_VERSIONS=(15 16 17)
 readonly AT_ONCE=2 CLASSES_AT_ONCE=2
 readonly LIMIT_SECONDS=1200
 readonly RESULTS=$PGRAFT_ROOT/artifacts/results
@@ -48,12 +51,12 @@ other_versions()
     printf '%s\n' "${versions[@]}" | sort -rn | grep -vx "$(main_version)"
 }
 
-# Builds the shim for each version that is not run, which counts as one test.  Nothing is optimized,
+# Builds the shim for each of those versions that is not run, which counts as one test.  Nothing is optimized,
 # because that would take most of the time.
 compile_remaining()
 {
     local version config
-    for version in $(printf '%s\n' "${SUPPORTED[@]}" | grep -vxF "$(main_version && other_versions)"); do
+    for version in $(printf '%s\n' "${COMPILED_VERSIONS[@]}" | grep -vxF "$(main_version && other_versions)"); do
         {
             config=$("$PGRAFT_ROOT/build/postgres.sh" "$version") &&
                 COPT='-O0 -g0 -U_FORTIFY_SOURCE' make -s -j"$AT_ONCE" -C "$PGRAFT_ROOT" shim PG_CONFIG="$config" \
@@ -188,7 +191,7 @@ test_together()
     run_tests PgRaft.Upgrade.Tests -explicit only -class '*MajorVersionTests' \
         ${is_core:+-preEnumerateTheories -trait- Category=release} || :
 
-    # Both come from conda-forge.  A newer minor release of Debian's can have catalogs that an older one of
+    # The oldest comes from conda-forge.  A newer minor release of Debian's can have catalogs that an older one of
     # the next version does not take.
     bindir=$(sed -n 's/^staged: //p' "$(report_of "${SUPPORTED[0]}")" 2>/dev/null)
     PGRAFT_BINDIR=${bindir:-$PGRAFT_BINDIR} run_tests PgRaft.Cli.Tests -explicit only -class '*.MajorUpgradeTests' \
