@@ -47,9 +47,9 @@ choose_version()
     local installed version
     if installed=$("$PG_CONFIG" --version 2>/dev/null); then
         installed=${installed#PostgreSQL }
-        installed=${installed%%.*}
+        installed=${installed%%[!0-9]*}
     fi
-    for version in ${installed:-} 18 17 16 15 14; do
+    for version in ${installed:-} 19 18 17 16 15 14; do
         if apt-cache show "postgresql-server-dev-$version" >/dev/null 2>&1 &&
             apt-cache show "postgresql-$version" >/dev/null 2>&1; then
             printf '%s\n' "$version"
