@@ -21,6 +21,7 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
     public const string DisabledControl = $"{ControlFile.Name}.old";
 
     private const int FirstWithChecksums = 18;
+    private const int FirstWithoutRadius = 19;
     private const int ShownLines = 12;
 
     private const string Facts = """
@@ -101,6 +102,7 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
         var facts = local.Rows(Facts).FirstOrDefault() ?? throw new CommandException(
             ExitCode.Refused, "pg_upgrade needs the database template0, which this server lacks",
             "Create it again, or move the data with pg_dumpall.");
+        RequireKnownLogins(local);
         _superuser = (string)facts["superuser"]!;
         _libraries = string.Join(',', Libraries.OfUser((string)facts["libraries"]!)
             .Select(name => name.Trim('"').Replace("$libdir/", "")));
@@ -213,6 +215,19 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
         ControlFile.Read(side.Installation, data) is { IsShutDown: true } control
             ? control
             : throw new IOException($"PostgreSQL {side.Major} has not shut down cleanly");
+
+    // The servers of pg_upgrade have other login rules, so only the upgraded one would fail.
+    private void RequireKnownLogins(Session local)
+    {
+        if (sides.New.Major >= FirstWithoutRadius
+            && local.IsTrue("EXISTS (SELECT FROM pg_hba_file_rules WHERE auth_method = 'radius')"))
+        {
+            throw new CommandException(
+                ExitCode.Refused,
+                $"a login rule uses RADIUS, which PostgreSQL {sides.New.Major} does not have",
+                "Give it another method, with \"pgraft hba\" or in this server's pg_hba.conf.");
+        }
+    }
 
     // The upgrade does not depend on this work, because standbys can copy the database.
     private void TryForStandbys(Action work)
