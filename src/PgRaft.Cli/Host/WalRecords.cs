@@ -2,7 +2,7 @@
 //
 // pg_waldump would do this too, but only that of the WAL's own major version, and a repository is
 // also listed on hosts that lack it. The headers that are read here are the same in PostgreSQL 14
-// to 18 (xlogrecord.h, xlog_internal.h and xact.h), and HistoryTests compares the result with
+// to 19 (xlogrecord.h, xlog_internal.h and xact.h), and HistoryTests compares the result with
 // pg_waldump's.
 // Threading: pure. Failure: InvalidDataException for bytes that are no such segment.
 using System.Runtime.InteropServices;
