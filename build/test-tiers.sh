@@ -121,5 +121,5 @@ options_for_listed()
 # version of PostgreSQL.  The third is of a test that needs an image in Docker, which no tier builds.
 expected_skips()
 {
-    grep -acE "standbys decode from 16 on|it can be the standby's own|Docker has no pgraft:" "$1" || :
+    grep -acE "(decode from 16|(works|exists) from 19) on|it can be the standby's own|Docker has no pgraft:" "$1" || :
 }

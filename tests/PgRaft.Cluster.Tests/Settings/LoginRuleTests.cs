@@ -88,12 +88,17 @@ public sealed class LoginRuleTests : ServerTest
 
     private static async Task HidePasswordsAsync(TestServer server)
     {
-        const string Radius = "host all r 10.1.0.0/16 radius radiusservers=10.0.0.1 radiussecrets=";
+        // PostgreSQL 19 has no RADIUS, and conda-forge's 14 has no LDAP.
+        bool hasRadius = await server.ScalarAsync<bool>(
+            "SELECT current_setting('server_version_num')::int < 190000");
+        string rule = hasRadius
+            ? "host all r 10.1.0.0/16 radius radiusservers=10.0.0.1 radiussecrets="
+            : "host all r 10.1.0.0/16 ldap ldapserver=127.0.0.1 ldapbasedn=o ldapbindpasswd=";
         const string Shown = """
             SELECT (SELECT string_agg(r::text, ' ') FROM pgraft.login_rules r)
                 || (SELECT string_agg(cause, ' ') FROM pgraft.failover_history)
             """;
-        await server.ExecuteAsync($"SELECT pgraft_add_login_rule('{Radius}hunter2 # hunter2')");
+        await server.ExecuteAsync($"SELECT pgraft_add_login_rule('{rule}hunter2 # hunter2')");
         await server.ExecuteAsync("SELECT pgraft_add_login_rule('jobs  cron app', ident => true)");
 
         Assert.Matches("=hunter2", await server.ScalarAsync<string>(Shown));
@@ -101,12 +106,12 @@ public sealed class LoginRuleTests : ServerTest
         await using var command = new NpgsqlCommand(Shown, app);
         string shown = (string)(await command.ExecuteScalarAsync())!;
         Assert.DoesNotContain("hunter2", shown, StringComparison.Ordinal);
-        Assert.Contains($"added to pg_hba.conf: {Radius}********", shown, StringComparison.Ordinal);
+        Assert.Contains($"added to pg_hba.conf: {rule}********", shown, StringComparison.Ordinal);
         Assert.Equal(
-            [$"pg_hba.conf|{Radius}********|64", "pg_ident.conf|jobs cron app|"],
+            [$"pg_hba.conf|{rule}********|64", "pg_ident.conf|jobs cron app|"],
             await server.RowsAsync(
                 "SELECT source, fact, length(secrets) FROM pgraft.get_logins() "
-                    + "WHERE fact ~ 'radius|jobs'"));
+                    + "WHERE fact ~ 'radius|ldap|jobs'"));
     }
 
     // A line that is mistyped in pgraft's block stands for what one server's build lacks.

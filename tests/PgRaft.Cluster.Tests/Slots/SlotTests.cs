@@ -361,6 +361,24 @@ public sealed class SlotTests : ServerTest
         await HaveSlotsAsync([cluster.Servers[2]], "");
     }
 
+    [Fact]
+    [Trait("Category", "release")]
+    public async Task A_former_primary_keeps_no_slot_for_the_conflicts_of_subscriptions()
+    {
+        Assert.SkipUnless(await StandbyDecoding.IsOnDemandAsync(), "that slot exists from 19 on");
+        var (cluster, old) = await StartAsync("'sync'");
+        await old.ExecuteAsync("""
+            CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p
+                WITH (connect = false, retain_dead_tuples)
+            """);
+        await HaveSlotsAsync([old], "pg_conflict_detection");
+
+        var next = await SwitchOverAsync(cluster, 2);
+
+        await HaveSlotsAsync([next], "pg_conflict_detection");
+        await HaveSlotsAsync([old], "");
+    }
+
     private static Task InsertAsync(TestServer server, int number) =>
         server.ExecuteAsync($"INSERT INTO load VALUES (0, {number})");
 
