@@ -152,12 +152,12 @@ pgraft_holder_of(const volatile ReplicationSlot *slot)
  */
 #if PG_VERSION_NUM >= 190000
 #define PGRAFT_ALL_SLOTS (max_replication_slots + max_repack_replication_slots)
-#define pgraft_is_reserved_slot(data) (strcmp(NameStr((data)->name), CONFLICT_DETECTION_SLOT) == 0)
+#define PGRAFT_RESERVED_SLOT CONFLICT_DETECTION_SLOT
 #define pgraft_allows_logical_slots() (wal_level >= WAL_LEVEL_REPLICA)
 #define PGRAFT_LEVEL_FOR_SLOTS "replica or logical,"
 #else
 #define PGRAFT_ALL_SLOTS max_replication_slots
-#define pgraft_is_reserved_slot(data) false
+#define PGRAFT_RESERVED_SLOT "no slot has this name"
 #define pgraft_allows_logical_slots() (wal_level >= WAL_LEVEL_LOGICAL)
 #define PGRAFT_LEVEL_FOR_SLOTS "logical"
 #endif

@@ -156,15 +156,20 @@ is_logical_on_disk(const char *directory)
  * ".tmp".
  */
 void
+pgraft_discard_slot(const char *name)
+{
+	char	   *path = psprintf("pg_replslot/%s", name);
+
+	if (rename(path, psprintf("%s.tmp", path)) != 0)
+		pgraft_raise_file_error("rename directory", path);
+}
+
+void
 pgraft_discard_logical_copies(void)
 {
 	ListCell   *cell;
 
 	foreach(cell, pgraft_list_marked())
-	{
-		char	   *path = psprintf("pg_replslot/%s", (char *) lfirst(cell));
-
-		if (is_logical_on_disk(path) && rename(path, psprintf("%s.tmp", path)) != 0)
-			pgraft_raise_file_error("rename directory", path);
-	}
+		if (is_logical_on_disk(psprintf("pg_replslot/%s", (char *) lfirst(cell))))
+			pgraft_discard_slot(lfirst(cell));
 }

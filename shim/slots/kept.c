@@ -42,7 +42,8 @@ is_of_member(const ReplicationSlot *slot)
 static bool
 is_kept(const ReplicationSlotPersistentData *data)
 {
-	return data->persistency == RS_PERSISTENT && !pgraft_is_lost_slot(data) && !pgraft_is_reserved_slot(data) &&
+	return data->persistency == RS_PERSISTENT && !pgraft_is_lost_slot(data) &&
+		strcmp(NameStr(data->name), PGRAFT_RESERVED_SLOT) != 0 &&
 		(!PGRAFT_IS_LOGICAL(data) || pgraft_is_failover_slot(data));
 }
 

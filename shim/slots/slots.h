@@ -98,6 +98,7 @@ extern void pgraft_write_snapshot(XLogRecPtr lsn, const char *bytes, size_t size
 extern void pgraft_remove_snapshot(XLogRecPtr lsn);
 extern XLogRecPtr pgraft_lsn_of_mapping(const char *name);
 extern XLogRecPtr pgraft_find_newest_mapping(void);
+extern void pgraft_discard_slot(const char *name);
 extern void pgraft_discard_logical_copies(void);
 
 /* ---- unstreamed.c: WAL from an archive ---- */

@@ -58,5 +58,12 @@ pgraft_note_start_in_slots(bool awaits_promotion)
 	 */
 	if (PGRAFT_REPLAY_CHECKS_SLOTS && pgraft_allows_logical_slots() && awaits_promotion)
 		pgraft_discard_logical_copies();
+
+	/*
+	 * On a former primary nobody could move or drop this slot, and with hot_standby_feedback it
+	 * would stop the primary's vacuum for good.  PostgreSQL creates it again after a promotion.
+	 */
+	if (pgraft_manage_replication && pgraft_exists("pg_replslot/" PGRAFT_RESERVED_SLOT))
+		pgraft_discard_slot(PGRAFT_RESERVED_SLOT);
 	pgraft_mark_end_of_stream(find_end);
 }
