@@ -127,7 +127,8 @@ end_conflicting_queries(void)
 
 /*
  * A session checks for no interrupt but its end while its client does not read, or is silent in the
- * middle of its login.  So one such client would hold up the promotion.
+ * middle of its login.  So one such client would hold up the promotion, and also the replay of the
+ * record that switches logical decoding on.
  */
 static void
 end_stuck_sessions(void)
@@ -135,8 +136,9 @@ end_stuck_sessions(void)
 	static int64 since_ms = 0;
 	bool		is_held = false;
 
-	for (uint32 i = MaxBackends; PGRAFT_PROMOTION_HAS_BARRIER && is_promoting && i < ProcGlobal->allProcCount; i++)
+	for (uint32 i = MaxBackends; PGRAFT_PROMOTION_HAS_BARRIER && i < ProcGlobal->allProcCount; i++)
 		is_held |= event_of(i) == (uint32) WAIT_EVENT_PROC_SIGNAL_BARRIER;
+	is_held = is_held && is_replay_awaited();
 	since_ms = !is_held ? 0 : since_ms ?: pgraft_boot_ms();
 	if (!is_held || pgraft_boot_ms() - since_ms < LASTING_CONFLICT_MS)
 		return;
