@@ -86,7 +86,7 @@ settings_directory(void)
 static char *
 absolute_value(char option, char *value)
 {
-	static const char *const paths[] = {"config_file", "data_directory", "hba_file", "ident_file"};
+	static const char *const paths[] = {"config_file", "data_directory", "hba_file", "ident_file", "hosts_file"};
 	char	   *name;
 	char	   *path;
 
