@@ -232,7 +232,8 @@ public sealed class BadStandbyTests : ServerTest
         var readers = standbys.Select(s => Command.TryRunPostgresAsync(
             TestRun.BinDirectory, "psql", "-X", "-d", $"{Standby.ConnectionTo(s)} dbname=postgres",
             "-c", $"\\o | tail --pid=$(head -n 1 {s.DataDirectory}/postmaster.pid) -f /dev/null",
-            "-c", "COPY (SELECT repeat('x', 9999), generate_series(1, 99999)) TO STDOUT")).ToArray();
+            "-c", "COPY (SELECT repeat('x', 9999), generate_series(1, 99999)) TO STDOUT"))
+            .ToArray();
         await Task.WhenAll(standbys.Select(s => Poll.UntilAsync(
             "the session waits", () => s.ScalarAsync<bool>(
                 "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'ClientWrite'"))));
