@@ -61,7 +61,7 @@ public static class SettingScopes
         [
             "data_directory", "config_file", "hba_file", "ident_file", "external_pid_file", "port",
             "listen_addresses", "unix_socket_*", "log_directory", "ssl*", "recovery_target*",
-            "recovery_min_apply_delay", "promote_trigger_file", "pgraft*",
+            "recovery_min_apply_delay", "promote_trigger_file", "hosts_file", "pgraft*",
         ]),
     ];
 
