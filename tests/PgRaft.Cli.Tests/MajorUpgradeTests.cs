@@ -128,6 +128,15 @@ public sealed class MajorUpgradeTests : PoolerTest
         await first.ExpectAsync(3, "already", "upgrade", "--to", "13");
         await first.ExpectAsync(3, $"node 3 at 127.0.0.1:{unfit.Port}: the database needs", check);
         await unfit.ExpectAsync(0, "removed", "remove", "--here");
+        if (int.Parse(NewMajor.Version, null) >= 19)
+        {
+            await first.ExpectAsync(
+                0, "", "hba", "add", "--before=1",
+                "host a b 127.0.0.9/32 radius radiusservers=127.0.0.1 radiussecrets=made-up");
+            await first.ExpectAsync(3, "a login rule uses RADIUS", check);
+            await first.ExpectAsync(0, "", "hba", "remove", "1");
+        }
+
         await first.SqlAsync("CREATE TABLE odd (f regproc)");
         await first.ExpectAsync(3, "public.odd.f", check);
         await first.SqlAsync("DROP TABLE odd; SELECT pg_create_physical_replication_slot('mine')");
