@@ -3,6 +3,7 @@ using System.Text.Json;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
+using PgRaft.Cli.Services;
 using PgRaft.Consensus.Storage;
 using PgRaft.Core;
 
@@ -120,6 +121,25 @@ public sealed class FileTests : IDisposable
         using var golden = JsonDocument.Parse(File.ReadAllText($"{Golden}/setup-1.3.json"));
         using var written = JsonDocument.Parse(File.ReadAllText(Journal.PathOf(server)));
         Assert.True(JsonElement.DeepEquals(golden.RootElement, written.RootElement));
+    }
+
+    [Fact]
+    public void A_former_primary_that_loses_its_data_before_its_rewind_needs_a_copy()
+    {
+        var server = new LocalServer($"{_directory}/data", _directory);
+        Directory.CreateDirectory(server.RaftDirectory);
+        Directory.CreateDirectory(server.Data);
+        File.WriteAllText($"{server.Data}/PG_VERSION", "15\n");
+        File.WriteAllText($"{server.RaftDirectory}/rejoin", "rewind host=db2\n");
+        File.WriteAllText(
+            Journal.PathOf(server),
+            File.ReadAllText($"{Golden}/setup.json").Replace("/srv", _directory)
+                .Replace("Copying", Progress.Done));
+        Assert.Equal(Contents.Member, new Volume(server).Read().Contents);
+
+        Directory.Delete(server.Data, recursive: true);
+
+        Assert.Equal(Contents.Unfinished, new Volume(server).Read().Contents);
     }
 
     [Fact]

@@ -87,8 +87,11 @@ internal sealed class Volume(LocalServer server)
             null when Files.List(server.Data) is [] && !Files.Exists(server.RaftDirectory) =>
                 (Contents.Empty, null),
             null => (Contents.Unclaimed, null),
+
+            // A server that is becoming a standby may exchange its files. But none can start
+            // without them, whatever it was doing when it stopped.
             { Progress.IsDone: true, Membership.Member: var member }
-                when server.Major is not null || Files.Exists($"{server.RaftDirectory}/rejoin") =>
+                when server.Major is not null || server.Postmaster is not null =>
                 (Contents.Member, new(member.NodeId, member.Address, false, member.IsReplica)),
             _ => (Contents.Unfinished, null),
         };
