@@ -89,6 +89,9 @@ main()
     [ -n "$PG_SUPPORTED_VERSIONS" ] || die "no PostgreSQL is installed from a package; run make setup"
     install_missing_tools
     unset MAKEFLAGS MFLAGS MAKELEVEL DESTDIR
+
+    # pg_buildext replaces PGXS's COPT with Debian's flags.
+    [ -z "${COPT:-}" ] || export DEB_CFLAGS_APPEND="${DEB_CFLAGS_APPEND:-} $COPT"
     put_tree_together
     build_packages
     check_packages
