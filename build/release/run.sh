@@ -21,6 +21,9 @@ unset MAKEFLAGS MAKELEVEL MFLAGS DESTDIR IMAGE PACKAGE
 # PostgreSQL's official image is not made for Debian's testing.
 readonly WITHOUT_IMAGE=forky
 
+# That of Red Hat 9.
+readonly OLDEST_GLIBC=2.34
+
 check_arguments()
 {
     local name
@@ -61,6 +64,15 @@ fetch_tools()
     ENGINE=${ENGINE:-$(command -v podman || command -v docker)}
     fetch_helm || die "cannot fetch Helm, which needs micromamba"
     fetch_site_tools
+}
+
+# All packages get the same core and program, which a newer Debian can bind to its own C library.
+check_glibc()
+{
+    local needed
+    needed=$(readelf -V "$PGRAFT_ROOT"/artifacts/{core/pgraft_core.so,program/pgraft} | grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1)
+    dpkg --compare-versions "$needed" le "$OLDEST_GLIBC" ||
+        die "this build needs glibc $needed, and a release must run with $OLDEST_GLIBC; build it on Debian 12"
 }
 
 # The packages are built from the archive that is released, with this tree's core and program.
@@ -151,6 +163,7 @@ main()
     "$PGRAFT_ROOT/build/setup.sh"
     fetch_tools
     make -C "$PGRAFT_ROOT" --no-print-directory core program >&2
+    check_glibc
     BUILD=$("$PGRAFT_ROOT/artifacts/program/pgraft" --version)
     mkdir -p "${OUTPUT%/*}/"
     WORK=$(mktemp -d /var/tmp/pgraft-release.XXXXXX)
