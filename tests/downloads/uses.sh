@@ -1,24 +1,34 @@
 # shellcheck shell=bash
-# What users do with a release, by releases.md.  Sourced by run.sh; each step has an empty directory.
+# What users do with a release besides apt, by releases.md.  Sourced by run.sh; each step has a node of
+# tests/containers, and an empty directory.
 
 # shellcheck disable=SC2034
-readonly DOWNLOAD_STEPS=(
+readonly NODE_STEPS=(
     every_file_has_a_signed_checksum
     the_sbom_has_the_locked_packages_and_the_runtime
-    a_debian_without_a_compiler_installs_and_runs_a_cluster
-    apt_refuses_a_changed_index
     dnf_finds_signed_packages
-    the_image_is_loaded_and_runs
+    each_image_is_loaded_and_runs
     helm_renders_the_chart_of_the_repository
     the_manual_is_searched_in_a_browser
 )
 
-# label, script for sed: runs that block of the page.
+# label, script for sed: prints that block of the page.
+block_of_page()
+{
+    sed -n "/^\`\`\`sh $1\$/,/^\`\`\`\$/p" "$PGRAFT_ROOT/docs/start/releases.md" | sed "1d; \$d; ${2:-}" | grep . ||
+        die "the page has no block $1"
+}
+
 follow_page()
 {
     local block
-    block=$(sed -n "/^\`\`\`sh $1\$/,/^\`\`\`\$/p" "$PGRAFT_ROOT/docs/start/releases.md" | sed "1d; \$d; ${2:-}")
-    bash -exc "${block:?the page has no block $1}"
+    block=$(block_of_page "$@")
+    bash -exc "$block"
+}
+
+released_build()
+{
+    jq -r .metadata.component.version "$OUTPUT/pgraft.cdx.json"
 }
 
 step_every_file_has_a_signed_checksum()
@@ -34,30 +44,6 @@ step_the_sbom_has_the_locked_packages_and_the_runtime()
     jq -r '.components[] | select(.purl) | "\(.name) \(.version)"' "$OUTPUT/pgraft.cdx.json" | sort >listed
     grep '^Microsoft.NETCore.App.Runtime' listed
     grep -v '^#' "$PGRAFT_ROOT/build/packages.lock" | cut -d ' ' -f 1,2 | sort | diff - <(grep -vF .App.Runtime. listed)
-}
-
-# codename.  The root of the base image has PostgreSQL, and no other source of packages.
-install_on()
-{
-    follow_page sources "s/bookworm/$1/"
-    unshare --mount --pid --ipc --fork --kill-child "$PGRAFT_ROOT/tests/packages/enter_root.sh" "$CACHE/$1" . "${MAJOR_OF[$1]}"
-}
-
-step_a_debian_without_a_compiler_installs_and_runs_a_cluster()
-{
-    local codename
-    for codename in $RELEASES; do
-        install_on "$codename"
-    done
-}
-
-# sed replaces the served link, and leaves the release as it is.
-step_apt_refuses_a_changed_index()
-{
-    local codename=${RELEASES%% *}
-    sed -i 's/^Label: .*/Label: changed/' "$WORK/served/pgraft/apt/dists/$codename/InRelease"
-    ! install_on "$codename" >said 2>&1 || die "the package was installed"
-    grep 'is not signed' said || die "$(cat said)"
 }
 
 # They are not installed, because this machine has no RPMs of what they depend on.
@@ -76,18 +62,19 @@ step_dnf_finds_signed_packages()
     done
 }
 
-step_the_image_is_loaded_and_runs()
+step_each_image_is_loaded_and_runs()
 {
-    local name
-    name=$(follow_page image "s/pg15/pg${MAJOR_OF[${RELEASES%% *}]}/" | sed -n 's/^Loaded image[^ ]* //p')
-    podman run --rm --pull never --network none --entrypoint pgraft "$name" --version |
-        diff - <(jq -r .metadata.component.version "$OUTPUT/pgraft.cdx.json")
+    local file name
+    for file in "$OUTPUT"/images/*; do
+        name=$(follow_page image "s/pg15.tar.gz/${file##*-}/" | sed -n 's/^Loaded image[^ ]* //p')
+        podman run --rm --pull never --network none --entrypoint pgraft "$name" --version | diff - <(released_build)
+    done
 }
 
 step_helm_renders_the_chart_of_the_repository()
 {
     follow_page helm
-    helm template db pgraft/pgraft --version "$(package_version)" | grep 'kind: StatefulSet'
+    helm template db pgraft/pgraft --version "$(package_version)" --set existingSecret=db | grep 'kind: StatefulSet'
 }
 
 # path, JSON: a request to the browser's driver.
