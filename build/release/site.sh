@@ -93,6 +93,6 @@ add_site()
         printf '%s\n' "site_name: pgraft $(package_version)" "site_url: $URL/"
         print_menu
     } >../mkdocs.yml
-    "$PGRAFT_ROOT/artifacts/tools/mkdocs/bin/mkdocs" build --strict --config-file ../mkdocs.yml >&2
+    NO_MKDOCS_2_WARNING=1 "$PGRAFT_ROOT/artifacts/tools/mkdocs/bin/mkdocs" build --strict --config-file ../mkdocs.yml >&2
     cp -R ../site/. "$OUT/"
 )

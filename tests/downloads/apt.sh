@@ -3,6 +3,7 @@
 # and no compiler.  Sourced by run.sh; each step has its own WORK, and its hosts are removed after it.
 
 readonly APT_STEPS=(
+    new_hosts_install_with_apt_and_make_a_cluster_by_the_readme
     apt_refuses_a_changed_index
     apt_upgrade_from_the_previous_release_gives_the_clients_of_a_pooler_no_error
 )
@@ -41,6 +42,23 @@ admit_shop()
 {
     create_shop
     on 1 "echo 'host shop shop 10.0.1.0/24 scram-sha-256' >>/etc/postgresql/$MAJOR/main/pg_hba.conf"
+}
+
+step_new_hosts_install_with_apt_and_make_a_cluster_by_the_readme()
+{
+    local codename host
+    for codename in $RELEASES; do
+        choose_debian "$codename"
+        for host in 1 2 3; do
+            new_host_with_web_server "$host"
+            download_sources "$host"
+            follow_page_on "$host" apt
+        done
+        admit_shop
+        step_three_commands_of_the_readme_make_a_cluster_without_a_warning
+        step_the_other_commands_of_the_readme_work
+        hosts_destroy
+    done
 }
 
 # sed replaces the served link, and leaves the release as it is.

@@ -89,6 +89,13 @@ is_true_in()
     drive "/$1/execute/sync" "$(jq -n --arg script "return $2" '{$script, args: []}')" | jq -e '.value == true'
 }
 
+# session, name: keeps a picture of the window for a person to look at.
+take_picture()
+{
+    curl -fsS --max-time 120 "http://127.0.0.1:9515/session/$1/screenshot" | jq -r .value | base64 -d |
+        install -D -m 644 /dev/stdin "$PGRAFT_ROOT/artifacts/screenshots/manual-$2.png"
+}
+
 step_the_manual_is_searched_in_a_browser()
 {
     local session
@@ -101,5 +108,8 @@ step_the_manual_is_searched_in_a_browser()
     await 120 is_true_in "$session" '!!document.querySelector(".md-search-result a[href*=\"operate/switchover.html\"]")'
     await 120 is_true_in "$session" 'document.querySelector("div.mermaid")?.offsetHeight > 50'
     is_true_in "$session" 'performance.getEntriesByType("resource").every(r => r.name.startsWith(location.origin))'
+    take_picture "$session" search
+    drive "/$session/url" "{\"url\": \"$RELEASE_URL/downloads.html\"}"
+    take_picture "$session" downloads
     ! grep -rlE --include='*.html' '```|\|---|RELEASE_URL/' "$OUTPUT" || die "these pages show their source"
 }
