@@ -101,8 +101,8 @@ add_debian_release()
 
 add_image()
 {
-    local name
-    name=$(ENGINE=$ENGINE MAJOR=$MAJOR BASE=$BASES:$MAJOR-$CODENAME PACKAGE=$1 "$SOURCE/build/image.sh")
+    local name base=$BASES:$MAJOR-$CODENAME
+    name=$(ENGINE=$ENGINE BASE=$base MAJOR=$MAJOR PACKAGE=$1 "$SOURCE/build/image.sh")
     mkdir -p "$OUT/images"
     "$ENGINE" save "$name" | gzip -n >"$OUT/images/pgraft-$(package_version)-pg$MAJOR.tar.gz"
 }
