@@ -3,8 +3,8 @@
 #
 #	tests/packages/enter_root.sh ROOT DIRECTORY MAJOR
 #
-# DIRECTORY has a Debian package, a release's pgraft.sources, or files as they lie below a root.
-# To be run as the first process of new namespaces, whose end undoes all of this.
+# DIRECTORY has a Debian package, or files as they lie below a root.  To be run by
+# run.sh as the first process of new namespaces, whose end undoes all of this.
 
 set -euo pipefail
 
@@ -26,11 +26,11 @@ mount -t devpts devpts "$ROOT/dev/pts"
 ip link set lo up
 
 mkdir "$ROOT/given"
-if compgen -G "$given/*.deb" >/dev/null || [ -f "$given/pgraft.sources" ]; then
-    cp "$given"/* "$ROOT/given/"
+if compgen -G "$given/*.deb" >/dev/null; then
+    cp "$given"/*.deb "$ROOT/given/"
 else
     cp -R "$given/." "$ROOT/"
 fi
-cp "$HERE/three_members.sh" "$HERE"/../../docs/{start/{installation,releases},features/key-value-store}.md "$ROOT/given/"
+cp "$HERE/three_members.sh" "$HERE"/../../docs/{start/installation,features/key-value-store}.md "$ROOT/given/"
 exec env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
     chroot "$ROOT" bash /given/three_members.sh "$MAJOR"

@@ -154,14 +154,6 @@ set_up_with_the_program()
 }
 
 ! command -v dotnet || fail "this Debian has .NET"
-
-# From a release's repository, only the installation and the program's commands are tried.
-if [ -f pgraft.sources ]; then
-    ! command -v cc gcc clang || fail "this Debian has a compiler"
-    commands apt | sed 's/^apt /apt -y /' | bash -e
-    set_up_with_the_program
-    exit
-fi
 if compgen -G '*.deb'; then
     commands install | sed 's/^apt /apt-get -y /' | bash -e
     equal "manual page" "$(zcat /usr/share/man/man1/pgraft.1.gz)" "$(pgraft --man)"
