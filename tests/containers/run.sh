@@ -98,7 +98,8 @@ run_list()
     cp -R "$PGRAFT_ROOT/docker" "$WORK/"
     rm -f "$WORK/docker/.env"
     sed -i "s/: 999$/: $STRANGER/" "$WORK/$CHART/values.yaml"
-    sed -i 's/^resources: {}/resources: {requests: {cpu: 200m}}/' "$WORK/$CHART/values.yaml"
+    sed -i 's/^resources: {}/resources: {requests: {cpu: 200m}}/; s/resources: {}/resources: {requests: {cpu: 50m}}/' \
+        "$WORK/$CHART/values.yaml"
     [ "${PGRAFT_TIME_LIMITS:-}" != off ] || sed -i 's/^settings: {}/settings: {failover_after: 5s}/' "$WORK/$CHART/values.yaml"
     cd "$WORK"
     "start_$LIST"
