@@ -11,6 +11,10 @@ PGRAFT_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 PGRAFT_SERVER_USER=${PGRAFT_SERVER_USER:-postgres}
 PG_CONFIG=${PG_CONFIG:-pg_config}
 
+# SeaweedFS 4.12 to 4.20 keeps a core busy while it is idle (its issue 9045).
+# shellcheck disable=SC2034
+SEAWEEDFS=seaweedfs=4.09
+
 say()
 {
     printf '%s\n' "$*" >&2

@@ -150,7 +150,7 @@ unpack_servers()
 fetch_seaweedfs()
 {
     [ -x "$TOOLS/seaweedfs/bin/weed" ] ||
-        micromamba create -q -y -p "$TOOLS/seaweedfs" --override-channels -c conda-forge seaweedfs >&2
+        micromamba create -q -y -p "$TOOLS/seaweedfs" --override-channels -c conda-forge "$SEAWEEDFS" >&2
 }
 
 main()

@@ -61,7 +61,7 @@ install_missing_tools()
     type kubelet kube-apiserver etcd coredns helm docker-compose weed >/dev/null 2>&1 && return
     command -v micromamba >/dev/null || die "Kubernetes, etcd, CoreDNS, Helm, docker-compose or SeaweedFS is missing, and micromamba too"
     micromamba create -qy -p "$CACHE/tools" --override-channels -c conda-forge kubernetes-{server,node,client}=1.34 \
-        kubernetes-helm etcd coredns docker-compose seaweedfs >&2
+        kubernetes-helm etcd coredns docker-compose "$SEAWEEDFS" >&2
 }
 
 # Each step has a shell of its own, which ends at its first error.  Its figures are shown.
