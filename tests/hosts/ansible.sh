@@ -369,6 +369,7 @@ step_the_backups_keep_wiped_hosts_from_beginning_again_and_are_restored()
     wipe 1 2 3 5
     play_refused 'has the backups of a database' setup
     require_no_database 1
+    run 2 "pg_createcluster $MAJOR main"
     run 2 'pgraft restore --repo /mnt/backups/shop --take-over'
     play setup
     require_whole 3
