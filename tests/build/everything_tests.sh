@@ -3,7 +3,7 @@
 
 readonly EVERYTHING=tree/build/test-everything.sh
 
-commit_tree()
+commit_stand_ins()
 {
     git -C tree add -A
     git -C tree -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q --allow-empty -m test
@@ -27,7 +27,7 @@ SH
     ln -s /bin/true tree/build/setup.sh
     PATH=$PWD/bin:$PATH
     git init -q tree
-    commit_tree
+    commit_stand_ins
 }
 
 test_a_run_of_every_tier_continues_where_it_was_killed_and_begins_again_for_a_new_commit()
@@ -41,7 +41,7 @@ test_a_run_of_every_tier_continues_where_it_was_killed_and_begins_again_for_a_ne
     [[ $output == *"chaos                  passed on $first"* ]] || fail "the commit is not named"
     succeed "$EVERYTHING"
     [ "$(sort calls | uniq -d)" = 'test-hosts RELEASES=bookworm' ] || fail "$(cat calls)"
-    commit_tree
+    commit_stand_ins
     refuse "not run on this commit; passed on $first" "$EVERYTHING" --list
     rm calls
     succeed "$EVERYTHING" hosts chaos

@@ -13,5 +13,5 @@ test_a_release_with_a_wrong_argument_is_refused_before_anything_is_made()
     refuse 'RELEASES has 12, but' "${release[@]}" RELEASES=12
     refuse 'MAJORS is a list' "${release[@]}" MAJORS=17,18
     refuse 'out exists; remove it' "${release[@]}"
-    [ "$(find out* | xargs)" = 'out out/precious' ] || fail "files have changed"
+    [ "$(find out* | paste -sd ' ')" = 'out out/precious' ] || fail "files have changed"
 }
