@@ -91,7 +91,7 @@ public sealed class HostNeedsTests : ProgramTest
     public async Task A_tablespace_without_its_directory_is_a_finding()
     {
         var (site, _) = await NewClusterAsync();
-        await site.SqlAsync($"COPY (SELECT) TO PROGRAM 'mkdir {site.Root}/fast'");
+        await site.SqlAsync($"COPY (SELECT LIMIT 0) TO PROGRAM 'mkdir {site.Root}/fast'");
         await site.SqlAsync($"CREATE TABLESPACE fast LOCATION '{site.Root}/fast'");
         Assert.DoesNotContain("tablespace", (await site.TryRunAsync(["check"])).Output);
 
@@ -108,7 +108,7 @@ public sealed class HostNeedsTests : ProgramTest
         Assert.DoesNotContain(Unknown, (await site.TryRunAsync(["check"])).Output);
 
         string file = $"{site.Home}/raft/inspection";
-        await site.SqlAsync($"COPY (SELECT) TO PROGRAM 'rm {file}; mkdir -p {file}/x'");
+        await site.SqlAsync($"COPY (SELECT LIMIT 0) TO PROGRAM 'rm {file}; mkdir -p {file}/x'");
 
         await site.ExpectAsync(6, Unknown, "check");
     }

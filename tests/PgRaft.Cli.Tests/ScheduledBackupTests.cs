@@ -14,7 +14,7 @@ public sealed class ScheduledBackupTests : BackupTest
 
         // The second host cannot use the repository, so nothing is archived yet.
         string blocked = $"{sites[1].Home}/pgbackrest/pgbackrest.conf";
-        await sites[1].SqlAsync($"COPY (SELECT) TO PROGRAM 'mkdir -p {blocked}'");
+        await sites[1].SqlAsync($"COPY (SELECT LIMIT 0) TO PROGRAM 'mkdir -p {blocked}'");
         await first.ExpectAsync(5, "node 2 does not reach", "backup", "setup", "--repo", Repo);
         Assert.Equal("(disabled)", await first.SqlAsync("SHOW archive_command"));
         Directory.Delete(blocked);
