@@ -125,14 +125,21 @@ CORE_OPTIONS := -p:PgRaftNextVersion=true -p:Optimize=false -p:DebugType=none \
 export PGRAFT_CPPFLAGS := -DPGRAFT_VERSION='"1.5"'
 export COPT := -O0 -g0 -w
 endif
-RID := linux-$(if $(filter aarch64 arm64,$(shell uname -m)),arm64,x64)
+ifdef PGRAFT_ARM64
+# The core and the program for build/arm64/package.sh.  Debian's tools strip them.
+override ARTIFACTS := $(TOP)/artifacts/arm64
+CORE_OPTIONS := -p:CppCompilerAndLinker=$(TOP)/build/arm64/link.sh -p:StripSymbols=false \
+	--artifacts-path $(ARTIFACTS)/dotnet
+endif
+RID := linux-$(if $(PGRAFT_ARM64)$(filter aarch64 arm64,$(shell uname -m)),arm64,x64)
+EMULATOR := $(if $(PGRAFT_ARM64),$(TOP)/build/arm64/enter.sh bookworm)
 CORE := $(ARTIFACTS)/core/pgraft_core.so
 sources_in = $(shell find $(1) $(TOP)/build \( -name bin -o -name obj \) -prune -o \
 	\( -name '*.cs' -o -name '*.csproj' -o -name '*.props' -o -name '*.targets' -o -name '*.html' -o -name notices.sh -o -name spool.sh \) -print) \
 	$(wildcard $(TOP)/global.json $(TOP)/.editorconfig)
 CORE_SOURCES = $(filter-out $(TOP)/src/PgRaft.Cli/%,$(call sources_in,$(TOP)/src))
 # The stand-in for the next release rewinds and copies with this release's program.
-PROGRAM := $(TOP)/artifacts/program/pgraft
+PROGRAM := $(if $(NEXT),$(TOP)/artifacts,$(ARTIFACTS))/program/pgraft
 PROGRAM_DIR := $(if $(WITHOUT_PROGRAM),,$(TOP)/artifacts/program)
 
 # build/setup.sh puts the .NET SDK there on machines that have none.
@@ -209,7 +216,7 @@ program: $(PROGRAM) $(PROGRAM).1 $(PROGRAM).bash ## build the program pgraft (Na
 
 # The program prints both, so they have every verb and option that its --help has.
 $(PROGRAM).1 $(PROGRAM).bash: $(PROGRAM)
-	$(PROGRAM) $(if $(filter %.1,$@),--man,completion) >$@.new && mv $@.new $@
+	$(EMULATOR) $(PROGRAM) $(if $(filter %.1,$@),--man,completion) >$@.new && mv $@.new $@
 	@$(OWNER) give-back
 
 # Both would build the same libraries.  Whoever has done that can have the two made side by side.

@@ -5,6 +5,13 @@
 deb: core program ## Debian packages below artifacts/deb, one for each installed PostgreSQL
 	@$(TOP)/build/package-deb.sh$(GIVE_BACK)
 
+.PHONY: deb-arm64 test-arm64
+deb-arm64: check-dotnet ## cross-build the Debian package for arm64 below artifacts/arm64/deb, as root (CODENAME=trixie)
+	@$(TOP)/build/arm64/package.sh $(CODENAME)$(GIVE_BACK)
+
+test-arm64: check-dotnet ## that package through a failover under qemu, as root (CODENAME=trixie)
+	@$(TOP)/tests/arm64/run.sh $(CODENAME)$(GIVE_BACK)
+
 image: $(if $(PACKAGE),,core program) ## the container image, with podman or Docker (MAJOR=17; BASE=, PACKAGE=, IMAGE=)
 	@$(TOP)/build/image.sh$(GIVE_BACK)
 
