@@ -16,7 +16,7 @@ cd "$PGRAFT_ROOT"
 readonly PASSES=artifacts/passes
 readonly RECORD=$PASSES/record.txt
 readonly ALL_PARTS=(ci "${RELEASE_TIERS[@]/#/release-}" hosts-{bookworm,trixie} containers-{compose,kubernetes}
-    downloads year chaos "${LONG_TIERS[@]/#/long-}" mutations)
+    arm64 downloads year chaos "${LONG_TIERS[@]/#/long-}" mutations)
 
 # With one of these, a part would run fewer tests, or test another build than this commit's.
 unset MAKEFLAGS MFLAGS MAKELEVEL TIER LIVES STEPS RELEASES MAJORS PACKAGE PGRAFT_{,OLD_}PACKAGE \
@@ -35,6 +35,7 @@ run_part()
         release-*) run_tests release --tier "${1#*-}" ;;
         hosts-*) make test-hosts RELEASES="${1#*-}" ;;
         containers-*) make test-containers LISTS="${1#*-}" ;;
+        arm64) make test-arm64 ;;
         downloads) make test-downloads ;;
         year) run_tests long A_year_of_random_operations ;;
         chaos) make chaos SECONDS=3600 OPTIONS='--database sync --poolers 2' ;;
