@@ -95,7 +95,7 @@ THIS_FILE := $(strip $(if $(MAKEFILES),$(lastword $(MAKEFILE_LIST)),$(MAKEFILE_L
 .PHONY: help
 help: ## list the targets
 	@file='$(subst ','\'',$(THIS_FILE))'; sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/  \1\t\2/p' \
-	  "$$file" "$${file%Makefile}build/packages.mk" | expand -t 19
+	  "$$file" "$${file%Makefile}build/packages.mk" "$${file%Makefile}tests/outside/outside.mk" | expand -t 19
 	@echo "Variables: PG_CONFIG (default pg_config), DESTDIR, prefix, KEEP=1 for demo and fault-runs, TIER for test,"
 	@echo "  SECONDS, SEED, NODES, OPTIONS for chaos"
 
@@ -333,6 +333,8 @@ give-back: ## give files that root has built in the tree to the tree's owner
 	@$(OWNER) give-back
 
 include $(TOP)/build/packages.mk
+# A tree without the tests builds too.
+-include $(TOP)/tests/outside/outside.mk
 
 endif
 endif
