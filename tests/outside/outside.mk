@@ -3,3 +3,7 @@
 .PHONY: test-suites
 test-suites: all ## PostgreSQL's regression and isolation suites against a cluster, beside a plain server
 	@$(TOP)/tests/outside/suites.sh$(GIVE_BACK)
+
+.PHONY: test-extensions
+test-extensions: core program ## fourteen preloaded libraries through a failover, a restore and a major upgrade, as root
+	@$(TOP)/tests/outside/extensions.sh$(GIVE_BACK)
