@@ -7,3 +7,7 @@ test-suites: all ## PostgreSQL's regression and isolation suites against a clust
 .PHONY: test-extensions
 test-extensions: core program ## fourteen preloaded libraries through a failover, a restore and a major upgrade, as root
 	@$(TOP)/tests/outside/extensions.sh$(GIVE_BACK)
+
+.PHONY: bench-patroni
+bench-patroni: core program ## the same faults put to pgraft and to Patroni, as root (TIMES=5; FAULTS=, SYSTEMS=)
+	@$(TOP)/tests/bench/patroni.sh $(TIMES)$(GIVE_BACK)
