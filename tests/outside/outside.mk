@@ -11,3 +11,9 @@ test-extensions: core program ## fourteen preloaded libraries through a failover
 .PHONY: bench-patroni
 bench-patroni: core program ## the same faults put to pgraft and to Patroni, as root (TIMES=5; FAULTS=, SYSTEMS=)
 	@$(TOP)/tests/bench/patroni.sh $(TIMES)$(GIVE_BACK)
+
+.PHONY: test-sanitizers
+test-sanitizers: core program ## tests on real servers with assertions, and the shim with sanitizers (TESTS=all, or names)
+	@TIER=cluster $(TOP)/build/test-tools.sh $(if $(TESTS),slow,everyday)
+	RunAnalyzers=false dotnet build $(TOP)/tests/PgRaft.Cluster.Tests -c Release --nologo -v q
+	@$(TOP)/tests/outside/sanitizers.sh $(TESTS)$(GIVE_BACK)
