@@ -11,14 +11,16 @@ sign()
 # codename.  The index has no Valid-Until, because nothing signs a static directory again.
 index_apt()
 (
-    local suite=dists/$1 processor
-    processor=$(dpkg --print-architecture)
+    local suite=dists/$1 processors processor
     cd "$OUT/apt" || exit
-    mkdir -p "$suite/main/binary-$processor" "$1"
-    apt-ftparchive packages "pool/$1" >"$suite/main/binary-$processor/Packages"
-    gzip -9nk "$suite/main/binary-$processor/Packages"
+    processors=$(find "pool/$1" -name '*.deb' -exec dpkg-deb -f {} Architecture ';' | sort -u | xargs)
+    for processor in $processors; do
+        mkdir -p "$suite/main/binary-$processor" "$1"
+        apt-ftparchive --arch "$processor" packages "pool/$1" >"$suite/main/binary-$processor/Packages"
+        gzip -9nk "$suite/main/binary-$processor/Packages"
+    done
     apt-ftparchive -oAPT::FTPArchive::Release::{{Origin,Label}=pgraft,{Suite,Codename}="$1",Components=main} \
-        -oAPT::FTPArchive::Release::Architectures="$processor" release "$suite" >"$WORK/Release"
+        -oAPT::FTPArchive::Release::Architectures="$processors" release "$suite" >"$WORK/Release"
     sign --clearsign <"$WORK/Release" >"$suite/InRelease"
 
     # With the key in this file, apt trusts it for this repository only.

@@ -14,6 +14,7 @@
 . "$PGRAFT_ROOT/tests/hosts/images.sh"
 
 RELEASES=${RELEASES:-bookworm trixie forky}
+ARM64=${ARM64-bookworm trixie}
 MAJORS=${MAJORS:-14 15 16 17 18}
 BASES=${BASES:-$(sed -n 's/^ARG BASE=\(.*\):.*/\1/p' "$PGRAFT_ROOT/docker/Dockerfile")}
 unset MAKEFLAGS MAKELEVEL MFLAGS DESTDIR IMAGE PACKAGE
@@ -32,8 +33,8 @@ check_arguments()
     [[ $URL =~ ^https?://[A-Za-z0-9][A-Za-z0-9._~:/%+-]*$ ]] ||
         die "URL must be like https://HOST/PATH, without blanks, a login or a query, and not \"$URL\""
     URL=${URL%/}
-    for name in $RELEASES; do
-        [ -n "${MAJOR_OF[$name]:-}" ] || die "RELEASES has $name, but there are only: ${!MAJOR_OF[*]}"
+    for name in $RELEASES $ARM64; do
+        [ -n "${MAJOR_OF[$name]:-}" ] || die "RELEASES or ARM64 has $name, but there are only: ${!MAJOR_OF[*]}"
     done
     [[ $MAJORS =~ ^[0-9\ ]+$ ]] || die "MAJORS is a list such as \"17 18\", and not \"$MAJORS\""
     OUTPUT=$(realpath -m -- "${OUTPUT:-$PGRAFT_ROOT/artifacts/release}")
@@ -95,8 +96,12 @@ add_debian_release()
     [ "$CODENAME" = "$(. /etc/os-release && printf '%s\n' "$VERSION_CODENAME")" ] || make_image
     package=$(PGRAFT_ROOT=$SOURCE make_package)
     install -D -m 644 -t "$OUT/apt/pool/$CODENAME" "$package"
-    index_apt "$CODENAME"
     [ "$CODENAME" = "$WITHOUT_IMAGE" ] || add_image "$package"
+    if [[ " $ARM64 " == *" $CODENAME "* && $package == *_amd64.deb ]]; then
+        package=$("$PGRAFT_ROOT/build/arm64/package.sh" "$CODENAME")
+        install -m 644 -t "$OUT/apt/pool/$CODENAME" "$package"
+    fi
+    index_apt "$CODENAME"
 }
 
 add_image()
@@ -173,7 +178,6 @@ main()
     # The tests of the Debian package run as the server's user.
     chmod 755 "$WORK"
     add_source
-    [ "$(clean_commit)" = "$commit" ] || die "the tree has changed during the build"
     "$PGRAFT_ROOT/build/test-everything.sh" --list >"$OUT/tests.txt" || :
     gpg --batch --armor --export-options export-minimal --export "$KEY" >"$OUT/pgraft.asc"
     add_sbom
@@ -183,6 +187,7 @@ main()
     done
     add_rpms
     add_site
+    [ "$(clean_commit)" = "$commit" ] || die "the tree has changed during the build"
     seal
     say "== release: pgraft $BUILD for $URL is complete. Of make test-everything, $(tail -n 1 "$OUTPUT/tests.txt")"
     printf '%s\n' "$OUTPUT"

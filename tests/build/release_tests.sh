@@ -10,7 +10,7 @@ test_a_release_with_a_wrong_argument_is_refused_before_anything_is_made()
     refuse 'name the key that signs' "${release[@]}" KEY=
     refuse 'URL must be like' "${release[@]}" URL=127.0.0.1/pgraft
     refuse 'URL must be like' "${release[@]}" URL='http://127.0.0.1/my folder'
-    refuse 'RELEASES has 12, but' "${release[@]}" RELEASES=12
+    refuse 'RELEASES or ARM64 has 12, but' "${release[@]}" RELEASES=12
     refuse 'MAJORS is a list' "${release[@]}" MAJORS=17,18
     refuse 'out exists; remove it' "${release[@]}"
     [ "$(find out* | paste -sd ' ')" = 'out out/precious' ] || fail "files have changed"

@@ -6,6 +6,7 @@
 readonly NODE_STEPS=(
     every_file_has_a_signed_checksum
     the_sbom_has_the_locked_packages_and_the_runtime
+    apt_finds_the_packages_for_arm64
     dnf_finds_signed_packages
     each_image_is_loaded_and_runs
     helm_renders_the_chart_of_the_repository
@@ -44,6 +45,21 @@ step_the_sbom_has_the_locked_packages_and_the_runtime()
     jq -r '.components[] | select(.purl) | "\(.name) \(.version)"' "$OUTPUT/pgraft.cdx.json" | sort >listed
     grep '^Microsoft.NETCore.App.Runtime' listed
     grep -v '^#' "$PGRAFT_ROOT/build/packages.lock" | cut -d ' ' -f 1,2 | sort | diff - <(grep -vF .App.Runtime. listed)
+}
+
+# tests/arm64 runs such a package.
+step_apt_finds_the_packages_for_arm64()
+{
+    local codename
+    for codename in ${RELEASES/forky/}; do
+        local -a apt=(apt_of_other_debian "$PWD/$codename" -oAPT::Architecture{,s}=arm64 "-oDir::Etc::SourceParts=$PWD")
+        mkdir -p "$codename/lists/partial"
+        follow_page sources "s/bookworm/$codename/"
+        "${apt[@]}" update
+        "${apt[@]}" download "postgresql-${MAJOR_OF[$codename]}-pgraft"
+        dpkg-deb -x "postgresql-${MAJOR_OF[$codename]}-pgraft"_*.deb "$codename"
+        [ "$(readelf -h "$codename"/usr/lib/postgresql/*/{bin/pgraft,lib/pgraft{,_core}.so} | grep -c AArch64)" = 3 ]
+    done
 }
 
 # They are not installed, because this machine has no RPMs of what they depend on.
@@ -105,7 +121,7 @@ step_the_manual_is_searched_in_a_browser()
         "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--window-size=1400,1000"]}}}}' |
         jq -r .value.sessionId)
     drive "/$session/url" "{\"url\": \"$RELEASE_URL/docs/start/how-it-works.html?q=switchover\"}"
-    await 120 is_true_in "$session" '!!document.querySelector(".md-search-result a[href*=\"operate/switchover.html\"]")'
+    await 120 is_true_in "$session" 'document.querySelector(".md-search-result a")?.href.includes("/switchover.html")'
     await 120 is_true_in "$session" 'document.querySelector("div.mermaid")?.offsetHeight > 50'
     is_true_in "$session" 'performance.getEntriesByType("resource").every(r => r.name.startsWith(location.origin))'
     take_picture "$session" search
