@@ -43,25 +43,29 @@ unpack_other_debian()
         rm -r -- "$work"
 }
 
-# directory, program below it: bin/PROGRAM runs it with the libraries there.
+# directory, program below it: bin/PROGRAM runs it with the libraries there, also if it starts itself again.
 wrap_program()
 {
     # shellcheck disable=SC2016
     printf '%s\n' '#!/bin/sh' 'root=$(dirname "$(readlink -f "$0")")/.. && lib=$root/usr/lib/x86_64-linux-gnu' \
-        'PYTHONHOME=$root/usr exec "$lib/ld-linux-x86-64.so.2" --library-path "$lib" "$root/'"$2"'" "$@"' |
+        'PYTHONHOME=$root/usr exec "$lib/ld-linux-x86-64.so.2" --argv0 "$0" --library-path "$lib" "$root/'"$2"'" "$@"' |
         install -D /dev/stdin "$1/bin/${2##*/}"
 }
 
-# Leaves the PgBouncer of Debian's unstable release in newest/bin, with only the libraries that it loads.
-fetch_newest_pgbouncer()
+# Leaves the PgBouncer and the pgBackRest of Debian's unstable release in newest/bin, with only the
+# libraries that they load.
+fetch_newest_servers()
 {
-    local root=$TOOLS/newest all=$TOOLS/unstable lib=usr/lib/x86_64-linux-gnu
-    [ ! -x "$root/bin/pgbouncer" ] || return 0
-    say "setup: unpacking into $root: the newest pgbouncer"
-    unpack_other_debian "$all" sid pgbouncer && mkdir -p "$root" &&
-        (cd "$all" && "$lib/ld-linux-x86-64.so.2" --library-path "$lib" --list usr/sbin/pgbouncer |
-            grep -o "$lib/[^ ]*" | xargs cp -L --parents -t "$root" usr/sbin/pgbouncer) &&
-        rm -r -- "$all" && wrap_program "$root" usr/sbin/pgbouncer
+    local root=$TOOLS/newest all=$TOOLS/unstable lib=usr/lib/x86_64-linux-gnu program
+    [ ! -x "$root/bin/pgbackrest" ] || return 0
+    say "setup: unpacking into $root: the newest pgbouncer and pgbackrest"
+    unpack_other_debian "$all" sid pgbouncer pgbackrest && mkdir -p "$root" || return
+    for program in usr/sbin/pgbouncer usr/bin/pgbackrest; do
+        (cd "$all" && "$lib/ld-linux-x86-64.so.2" --library-path "$lib" --list "$program" |
+            grep -o "$lib/[^ ]*" | xargs cp -L --parents -t "$root" "$program") &&
+            wrap_program "$root" "$program" || return
+    done
+    rm -r -- "$all"
 }
 
 # Leaves python3 and pgx-client in debian-13/bin.

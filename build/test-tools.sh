@@ -16,10 +16,11 @@
 
 readonly TOOLS=$PGRAFT_ROOT/artifacts/tools
 
-# Whether one of the chosen tiers is among the given ones.
+# Whether one of the chosen tiers is among the given ones.  The slice takes its tests from two others.
 needs_tools_of()
 {
     local tier
+    [[ ! " $* " =~ \ (cluster|chaos)\  ]] || set -- "$@" slice
     for tier in "$@"; do
         ! is_among "$tier" "${tiers[@]}" || return 0
     done
@@ -146,13 +147,6 @@ unpack_servers()
     done
 }
 
-# A server for S3, for the test of backups in a bucket.
-fetch_seaweedfs()
-{
-    [ -x "$TOOLS/seaweedfs/bin/weed" ] ||
-        micromamba create -q -y -p "$TOOLS/seaweedfs" --override-channels -c conda-forge "$SEAWEEDFS" >&2
-}
-
 main()
 {
     local -a packages servers
@@ -168,6 +162,9 @@ main()
     tell ${packages[@]+"${packages[@]}"} ${servers[@]+"${servers[@]}"}
     install_tools ${packages[@]+"${packages[@]}"}
     unpack_servers ${servers[@]+"${servers[@]}"}
+    if [[ $chosen =~ long|release|named ]] && needs_tools_of cli versions; then
+        fetch_newest_servers || say "test-tools: cannot fetch the newest PgBouncer and pgBackRest"
+    fi
     if needs_tools_of verify; then
         fetch_helm || say "test-tools: cannot fetch Helm, which needs micromamba, so the chart is not checked"
         command -v actionlint >/dev/null || fetch_from_conda actionlint --no-deps actionlint ||
@@ -177,8 +174,8 @@ main()
         fetch_node_drivers || say "test-tools: cannot fetch the drivers for Node.js"
         [ "$chosen" != long ] || fetch_debian_13_drivers || say "test-tools: cannot fetch the drivers of Debian 13"
         [ "$chosen" != long ] || fetch_node_frameworks || say "test-tools: cannot fetch the frameworks for Node.js"
-        [ "$chosen" != long ] || fetch_newest_pgbouncer || say "test-tools: cannot fetch the newest PgBouncer"
-        [ "$chosen" != long ] || fetch_seaweedfs || say "test-tools: cannot fetch SeaweedFS, which needs micromamba"
+        [ "$chosen" != long ] || fetch_from_conda weed "$SEAWEEDFS" ||
+            say "test-tools: cannot fetch SeaweedFS, which needs micromamba"
     fi
 }
 

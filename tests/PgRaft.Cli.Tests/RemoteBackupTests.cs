@@ -30,7 +30,8 @@ public sealed class RemoteBackupTests : BackupTest
         Assert.Equal("t", await AskAsync(primary, "keeper", HasState));
         await standby.AwaitAsync(
             0, "in force", "hba", "add",
-            $"host a zoë 127.0.0.9/32 radius radiusservers=127.0.0.1 radiussecrets={Passphrase}");
+            "host a zoë 127.0.0.9/32 ldap ldapserver=127.0.0.1 ldapbasedn=o "
+                + $"ldapbindpasswd={Passphrase}");
         Assert.Contains("zoë", File.ReadAllText($"{primary.Config}/pg_hba.conf"));
         Assert.Empty(Directory.GetFiles($"{standby.Data}/base/pgsql_tmp"));
         string log = File.ReadAllText($"{standby.Root}/log");

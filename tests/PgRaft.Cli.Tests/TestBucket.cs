@@ -64,7 +64,7 @@ internal sealed record TestBucket(string Home, int Port, Process Server) : IAsyn
 
     private static async Task<Process> StartServerAsync(string home, Dictionary<string, int> ports)
     {
-        string program = $"{TestRun.Top}/artifacts/tools/seaweedfs/bin/weed";
+        string program = $"{TestRun.Top}/artifacts/tools/weed/bin/weed";
         Assert.True(File.Exists(program), "SeaweedFS is missing: run build/test-tools.sh long");
         File.WriteAllText($"{home}/s3.json", Identities);
 

@@ -13,7 +13,7 @@
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
 
 readonly TABLES=${1:-32} SEGMENTS=${2:-40} PROCESSES=${PROCESSES:-4 8 16} TRIP_MS=50 PATIENCE_SECONDS=900
-readonly WEED=${PGRAFT_WEED:-$PGRAFT_ROOT/artifacts/tools/seaweedfs/bin/weed}
+readonly WEED=${PGRAFT_WEED:-$PGRAFT_ROOT/artifacts/tools/weed/bin/weed}
 readonly ROWS=$((SEGMENTS * 100000))
 dir=
 port=

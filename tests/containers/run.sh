@@ -21,6 +21,7 @@
 
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/build/tools.sh"
 . "$PGRAFT_ROOT/tests/hosts/images.sh"
 . "$PGRAFT_ROOT/tests/containers/base.sh"
 . "$PGRAFT_ROOT/tests/containers/node.sh"
@@ -48,16 +49,8 @@ readonly SKIPPED=77
 
 install_missing_tools()
 {
-    local package
-    local -a missing=()
-    for package in mmdebstrap podman netavark aardvark-dns containerd runc containernetworking-plugins \
-        catatonit iptables conntrack iproute2 openssl procps curl jq dpkg-dev; do
-        [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
-    done
-    if [ ${#missing[@]} -gt 0 ]; then
-        update_lists
-        install_packages "${missing[@]}"
-    fi
+    ensure_packages mmdebstrap podman netavark aardvark-dns containerd runc containernetworking-plugins \
+        catatonit iptables conntrack iproute2 openssl procps curl jq dpkg-dev
     type kubelet kube-apiserver etcd coredns helm docker-compose weed >/dev/null 2>&1 && return
     command -v micromamba >/dev/null || die "Kubernetes, etcd, CoreDNS, Helm, docker-compose or SeaweedFS is missing, and micromamba too"
     micromamba create -qy -p "$CACHE/tools" --override-channels -c conda-forge kubernetes-{server,node,client}=1.34 \

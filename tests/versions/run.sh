@@ -2,13 +2,14 @@
 # Proves pgraft on the major versions of PostgreSQL that the other tests do not run on.
 #
 #   tests/versions/run.sh [VERSION]...     (default: all supported ones but PG_CONFIG's)
-#   tests/versions/run.sh --core           14 and 18 with fewer tests; for those between the shim is only compiled
+#   tests/versions/run.sh --core           14 and 18 with fewer tests; for the others the shim is only compiled
 #   tests/versions/run.sh [--core] --stage only installs them, and builds the shim for each
 #
 # On each: the shim builds without a warning, a private copy of PostgreSQL loads it, the SQL tier is
 # green, and so are the tests on real servers that are marked with the category `versions`.  With
 # --core, those of core.txt run instead.  Then members of several versions form one cluster, and one
-# of them is upgraded with pg_upgrade.  Last, `pgraft upgrade` takes a cluster from the oldest to the newest.
+# of them is upgraded with pg_upgrade.  Last, `pgraft upgrade` takes clusters to the newest version,
+# from the oldest and from the one before it.
 #
 # Two versions at a time, because most of a test is waiting.  With PGRAFT_BINDIR the core library and the
 # test projects must be built.  What each version printed is in
@@ -19,9 +20,6 @@
 . "$PGRAFT_ROOT/build/test-tiers.sh"
 
 readonly SUPPORTED=(14 15 16 17 18 19) CORE_VERSIONS=(18 14)
-
-# CI gets no version that only Debian's experimental suite has, because that may break on any day.
-readonly COMPILED_VERSIONS=(15 16 17)
 readonly AT_ONCE=2 CLASSES_AT_ONCE=2
 readonly LIMIT_SECONDS=1200
 readonly RESULTS=$PGRAFT_ROOT/artifacts/results
@@ -56,7 +54,7 @@ other_versions()
 compile_remaining()
 {
     local version config
-    for version in $(printf '%s\n' "${COMPILED_VERSIONS[@]}" | grep -vxF "$(main_version && other_versions)"); do
+    for version in $(printf '%s\n' "${SUPPORTED[@]}" | grep -vxF "$(main_version && other_versions)"); do
         {
             config=$("$PGRAFT_ROOT/build/postgres.sh" "$version") &&
                 COPT='-O0 -g0 -U_FORTIFY_SOURCE' make -s -j"$AT_ONCE" -C "$PGRAFT_ROOT" shim PG_CONFIG="$config" \
@@ -177,6 +175,25 @@ test_versions()
     done
 }
 
+# Debian 12's does not know the newer versions.  The tests copy the file, and its user may not see this tree.
+stage_newest_pgbackrest()
+{
+    local copy=$PGRAFT_STAGE-versions/newest
+    [ -z "${PGRAFT_PGBACKREST:-}" ] || return 0
+    cp -aT "$PGRAFT_ROOT/artifacts/tools/newest" "$copy"
+    export PGRAFT_PGBACKREST=$copy/pgbackrest
+    printf '#!/bin/sh\nexec %q "$@"\n' "$copy/bin/pgbackrest" | install /dev/stdin "$PGRAFT_PGBACKREST"
+}
+
+# version, options of xunit...: to the newest version, from that one if it is among the others, or else from the oldest.
+test_upgrade_from()
+{
+    local older from
+    older=$(xargs -n 1 <<<"$PGRAFT_BINDIRS" | sort -n | sed '$d')
+    from=$(grep "^$1=" <<<"$older" || head -n 1 <<<"$older")
+    PGRAFT_BINDIR=${from#*=} run_tests PgRaft.Cli.Tests -explicit only "${@:2}" ${is_core:+-trait- Category=long}
+}
+
 # Members of several versions in one cluster, which takes three with the one the other tests run on.
 test_together()
 {
@@ -190,13 +207,13 @@ test_together()
     export PGRAFT_BINDIR PGRAFT_BINDIRS
     run_tests PgRaft.Upgrade.Tests -explicit only -class '*MajorVersionTests' \
         ${is_core:+-preEnumerateTheories -trait- Category=release} || :
+    [ -n "$is_core" ] || stage_newest_pgbackrest
 
-    # The oldest comes from conda-forge.  A newer minor release of Debian's can have catalogs that an older one of
+    # Both come from conda-forge.  A newer minor release of Debian's can have catalogs that an older one of
     # the next version does not take.
-    bindir=$(sed -n 's/^staged: //p' "$(report_of "${SUPPORTED[0]}")" 2>/dev/null)
-    PGRAFT_BINDIR=${bindir:-$PGRAFT_BINDIR} run_tests PgRaft.Cli.Tests -explicit only -class '*.MajorUpgradeTests' \
-        -class '*.UpgradedDataTests' -class '*.FollowTests' -class '*.LinkedUpgradeTests' \
-        -class '*.EarlierMajorTests' ${is_core:+-trait- Category=long}
+    test_upgrade_from "${SUPPORTED[-2]}" -class '*.MajorUpgradeTests' -class '*.UpgradedDataTests' || :
+    [ -n "$is_core" ] ||
+        test_upgrade_from "${SUPPORTED[0]}" -class '*.LinkedUpgradeTests' -class '*.FollowTests' -class '*.EarlierMajorTests'
 }
 
 main()
@@ -226,7 +243,7 @@ main()
     if [ ${#versions[@]} -ge 2 ]; then
         say "== together: running"
         test_together "${versions[@]}" >"$(report_of together)" 2>&1 || :
-        count_results together 2
+        count_results together $((3 ${is_core:+- 1}))
     fi
     printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
     [ "$failed" -eq 0 ] && [ "$passed" -gt 0 ]
