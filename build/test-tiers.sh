@@ -11,7 +11,7 @@
 
 # In each lane, tiers run in this order.
 readonly EVERYDAY_TIERS=(regress abi unit cli engine server cluster)
-readonly SLOW_TIERS=(unit engine server cluster cli chaos upgrade versions hosts packages build verify)
+readonly SLOW_TIERS=(unit engine server cluster cli chaos upgrade versions hosts slice packages build verify)
 readonly RELEASE_TIERS=(unit engine cluster chaos upgrade versions packages)
 readonly LONG_TIERS=(unit engine cluster cli chaos)
 

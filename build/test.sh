@@ -100,7 +100,7 @@ stage_release()
 # Tiers with real servers share one private PostgreSQL.
 needs_stage()
 {
-    [ "$set_of_tests,$1" != everyday,cli ] && is_among "$1" abi regress cli cluster chaos upgrade versions hosts packages build
+    [ "$set_of_tests,$1" != everyday,cli ] && is_among "$1" abi regress cli cluster chaos upgrade versions hosts slice packages build
 }
 
 # Gets what a tier needs besides its own project.
@@ -148,6 +148,8 @@ build_tests()
             projects+=("tests/$project")
         elif [ "$tier" = versions ]; then
             projects+=(tests/PgRaft.Cluster.Tests tests/PgRaft.Upgrade.Tests tests/PgRaft.Cli.Tests)
+        elif [ "$tier" = slice ]; then
+            projects+=(tests/PgRaft.{Core,Consensus,Cluster,Chaos}.Tests)
         fi
     done
     [ ${#projects[@]} -le 2 ] || projects=(PgRaft.sln) is_solution_built=yes
