@@ -16,10 +16,10 @@ cd "$PGRAFT_ROOT"
 readonly PASSES=artifacts/passes
 readonly RECORD=$PASSES/record.txt
 readonly ALL_PARTS=(ci "${RELEASE_TIERS[@]/#/release-}" hosts-{bookworm,trixie} containers-{compose,kubernetes}
-    arm64 downloads year chaos "${LONG_TIERS[@]/#/long-}" mutations)
+    arm64 outside-{suites,extensions,sanitizers} downloads year chaos "${LONG_TIERS[@]/#/long-}" mutations)
 
 # With one of these, a part would run fewer tests, or test another build than this commit's.
-unset MAKEFLAGS MFLAGS MAKELEVEL TIER LIVES STEPS RELEASES MAJORS PACKAGE PGRAFT_{,OLD_}PACKAGE \
+unset MAKEFLAGS MFLAGS MAKELEVEL TIER LIVES STEPS RELEASES MAJORS ARM64 TESTS PACKAGE PGRAFT_{,OLD_,NEW_}PACKAGE \
     PGRAFT_TIME_LIMITS PGRAFT_YEAR_{OPERATIONS,MOMENTS,PLAN}
 
 # set of tests, arguments of build/test.sh...
@@ -35,8 +35,7 @@ run_part()
         release-*) run_tests release --tier "${1#*-}" ;;
         hosts-*) make test-hosts RELEASES="${1#*-}" ;;
         containers-*) make test-containers LISTS="${1#*-}" ;;
-        arm64) make test-arm64 ;;
-        downloads) make test-downloads ;;
+        arm64 | downloads | outside-*) make "test-${1#*-}" ;;
         year) run_tests long A_year_of_random_operations ;;
         chaos) make chaos SECONDS=3600 OPTIONS='--database sync --poolers 2' ;;
         # The random year is among the long tests, and has had its hour already.
