@@ -3,6 +3,7 @@
 using System.CommandLine;
 using PgRaft.Cli.Commands;
 using PgRaft.Cli.Host;
+using PgRaft.Cli.Services;
 using static PgRaft.Cli.Member.Options;
 
 namespace PgRaft.Cli;
@@ -24,10 +25,26 @@ internal sealed partial class Verbs
             ? named
             : $"pgraft-report-{DateTime.UtcNow:yyyyMMdd-HHmmss}.tar.gz");
         string? log = given.GetValue(Report.Log) is [_, ..] file
-            ? ReportedLog.Read([file], isOfService: service is not null)
+            ? ReportedLog.Read(file, isOfService: service is not null)
             : null;
+        if (log == "")
+        {
+            throw new CommandException(
+                ExitCode.Usage, "the log given with --log has no line of pgraft",
+                "Name another file. Unpack one that is compressed.");
+        }
+
         var server = service?.Find(directory ?? Environment.GetEnvironmentVariable("PGDATA"))
             ?? Server(given);
-        return new Report(server, limit, output).Write(path, log);
+        if (server.Home == service?.UsualDirectory && Systemd.IsRunning)
+        {
+            log ??= ReportedLog.ReadJournal(service.UsualUnit);
+        }
+
+        return new Report(server, limit, output).Write(
+            path, log,
+            service == OwnService.Pooler
+                ? held => PoolerStatus.Run(server, isWatching: false, held)
+                : null);
     }
 }

@@ -17,6 +17,7 @@ public sealed class ReportInputTests : IDisposable
     [Theory]
     [InlineData("log", $"{Prefix}LOG:  pgraft: a \"b\"", "LOG: a \"b\"")]
     [InlineData("log", $"{Prefix}FATAL:  XX000: pgraft: a", "FATAL: a")]
+    [InlineData("log", $"{Time} db postgres[7]: [5-1] [7-2] LOG:  pgraft: a", "LOG: a")]
     [InlineData("log", $"{Prefix}FEHLER:  pgraft: [2015] a", "FEHLER: [2015] a")]
     [InlineData("csv", $"{Time},,7,0,LOG,00000,\"pgraft: \"\"b\"\"\",\"row\",", "LOG: \"b\"")]
     [InlineData(
@@ -33,6 +34,7 @@ public sealed class ReportInputTests : IDisposable
     [InlineData("log", $"{Prefix}STATEMENT:  pgraft: row")]
     [InlineData("log", $"\t{Prefix}LOG:  pgraft: [1] row")]
     [InlineData("log", "Mar  1 14:05:00 db postgres[7]: [5-2] #011LOG:  pgraft: row")]
+    [InlineData("log", "Mar  1 14:05:00 db postgres[7]: [5-12]         LOG:  pgraft: row")]
     [InlineData("log", $"{Prefix}ERROR:  pgraft: the key \"row\" is too long")]
     [InlineData("log", $"{Prefix}LOG:  pgraft: [2020] debug: row")]
     [InlineData("log", $"{Prefix}LOG:  pgraft: debug: row")]
@@ -52,6 +54,30 @@ public sealed class ReportInputTests : IDisposable
         Assert.InRange(JsonValue.Create(kept).ToJsonString().Length, 500_000, 600_000);
     }
 
+    [Fact]
+    public void Refused_connections_push_no_event_out() => Assert.Equal(
+        "LOG: [1] a\nFATAL: no",
+        Read("log", string.Join('\n', Enumerable.Repeat("FATAL:  pgraft: no", 100_000)
+            .Prepend("LOG:  pgraft: [1] a"))));
+
+    [Theory]
+    [InlineData(160, "0123456789", 0)]
+    [InlineData(64, "6789", 96)]
+    [InlineData(50, "789", 110)]
+    public void The_end_of_a_rotated_log_is_read_and_the_rest_is_counted(
+        long bytes, string kept, long unread)
+    {
+        string[] paths = [.. Enumerable.Range(0, 5).Select(i => $"{_directory.FullName}/{i}")];
+        for (int line = 0; line < 10; line++)
+        {
+            File.AppendAllText(paths[line / 2], $"LOG:  pgraft: {line}\n");
+        }
+
+        var (lines, left) = ReportedLog.ReadEnd(paths, isOfService: false, bytes);
+
+        Assert.Equal((kept, unread), (string.Concat(lines.Where(char.IsDigit)), left));
+    }
+
     [Theory]
     [InlineData("Work_Mem = '64MB' # hunter2\r", "work_mem = 64MB")]
     [InlineData("pgraft.zone = 'A'", "pgraft.zone = A")]
@@ -67,6 +93,8 @@ public sealed class ReportInputTests : IDisposable
     [InlineData("ldap ldapbinddn=\"a b\" c", "ldap ldapbinddn=(left out) c")]
     [InlineData("PASSWORD = 'a b\nnext", "PASSWORD = (left out)\nnext")]
     [InlineData("archive_command fails with 1: a b", "archive_command fails with 1: (left out)")]
+    [InlineData("line 7 of /a b/pg_hba.conf: bad pw", "line 7 of /a b/pg_hba.conf: (left out)")]
+    [InlineData("authentication option name: \"pw\"", "authentication option (left out)")]
     [InlineData("port = 5432 for 1=db:7001", "port = 5432 for 1=db:7001")]
     public void What_a_sentence_quotes_is_cut_alike_by_one_host_or_two(string text, string cut)
     {
@@ -112,6 +140,6 @@ public sealed class ReportInputTests : IDisposable
     {
         string path = $"{_directory.FullName}/saved.{kind}";
         File.WriteAllText(path, $"{text}\r\n", Encoding.UTF8);
-        return ReportedLog.Read([path], isOfService: kind == "service");
+        return ReportedLog.Read(path, isOfService: kind == "service");
     }
 }

@@ -37,11 +37,18 @@ public sealed class ReportTests : LivedInTest
 
         var ofPooler = await ReportAsync(Pooler.RunAsync);
         Assert.Contains(" LOG: ", ofPooler["this-host/log.txt"]);
+        Assert.Contains("serving", ofPooler["this-host/status.txt"]);
 
+        await primary.SqlAsync("ALTER SYSTEM SET log_destination = ''");
+        File.AppendAllText(
+            $"{primary.Config}/pg_hba.conf", $"local a b ldap ldapbindpasswd= {Planted}\n");
+        await primary.PgCtlAsync("reload");
         await standby.CrashAsync();
         var half = await ReportAsync(words => standby.TryRunAsync(words));
         Assert.Contains("Missing: node-1: no server runs", half["summary.txt"]);
         Assert.Contains("[2000]", half["node-2/log.txt"]);
+        Assert.Contains("node-2/log.txt, newer lines", half["summary.txt"]);
+        Assert.Contains("pg_hba.conf: (left out)", half["findings.json"]);
         Assert.Contains("quorum", half["node-2/pgraft.health.json"]);
 
         await primary.CrashAsync();
@@ -51,6 +58,7 @@ public sealed class ReportTests : LivedInTest
         Assert.Contains("[2000]", none["node-1/log.txt"]);
         Assert.Contains("in archive recovery", none["node-1/control.txt"]);
         await standby.ExpectAsync(1, "a new file", "report", "--output", $"{standby.Root}/log");
+        await standby.ExpectAsync(2, "no line of pgraft", "report", "--log", "/dev/null");
     }
 
     private async Task PlantAsync(Site primary)

@@ -279,6 +279,7 @@ step_a_pooler_is_set_up_on_the_host_of_an_application()
     run 5 "pgraft join 10.0.1.11 --token $(join_of docs/plan/replicas.md --replica | grep -oP -- '--token \K\S+') \
         --pooler --pool-mode transaction"
     await 60 on 1 'pgraft uri shop --for node-postgres | grep 10.0.1.15:6432'
+    run 5 'pgraft report --output report.tgz && tar -xOf report.tgz pgraft-report/this-host/log.txt | grep LOG:'
 }
 
 step_a_server_from_before_the_unit_for_stops_is_told_how_to_add_it()

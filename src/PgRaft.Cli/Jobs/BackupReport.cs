@@ -225,8 +225,8 @@ internal static class BackupReport
         {
             yield return new(
                 s.LastBackupAt is null ? Warning : Critical,
-                "no WAL goes to the repository. Unless one of them is still running, run \"pgraft "
-                    + "backup setup\" or \"pgraft backup end\"",
+                "no WAL goes to the repository. Run \"pgraft backup setup\" or "
+                    + "\"pgraft backup end\", unless one of them is still running",
                 "One of them has not finished, or the archive's settings were changed.");
         }
 

@@ -53,6 +53,7 @@ internal sealed partial class Redaction(string[] secrets)
     [GeneratedRegex(
         """
         (?<1> archive_command\ fails\ with\ [^:\n]*:\ ? | invalid\ value\ for\ parameter\ \S+\ ?
+            | line\ \d+\ of\ [^:\n]+:\ ? | authentication\ option\ ?
             | (?:pass|password|passwd|passphrase|secrets?|token|key)\ *=\ * ) .+
         | (?<1> :// | [a-z_]= ) (?: \(left\ out\) | "[^"\n]*" | '[^'\n]*' | \S )+
         """,

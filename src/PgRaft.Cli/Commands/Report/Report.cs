@@ -36,8 +36,9 @@ internal sealed class Report(LocalServer server, TimeSpan limit, Output output)
     private ClusterAccess Cluster => new(server, new(isJson: false));
 
     /// <param name="path">No file may have that name yet.</param>
-    /// <param name="log">The lines of a log that the user has named, if any.</param>
-    public ExitCode Write(string path, string? log)
+    /// <param name="log">The lines of a log that only the caller can read, if any.</param>
+    /// <param name="ownStatus">Prints a pooler's status.</param>
+    public ExitCode Write(string path, string? log, Action<Output>? ownStatus)
     {
         using var archive = new ReportArchive(path);
         Owner.Remain();
@@ -46,6 +47,10 @@ internal sealed class Report(LocalServer server, TimeSpan limit, Output output)
         {
             _parts.Miss("the cluster", "only a server's host can ask it");
             ReportedHost.AddTo(_parts, "this-host/", server, log);
+            if (ownStatus is not null)
+            {
+                _parts.StartFile("this-host/status.txt", () => ResultOf(ownStatus).Text);
+            }
         }
         else
         {
@@ -129,7 +134,7 @@ internal sealed class Report(LocalServer server, TimeSpan limit, Output output)
             using var session = HostLogin.HasFallback(server)
                 ? HostLogin.Open(server)
                 : Session.OpenLocal(server, Session.Patient);
-            ReportedServer.AddTo(_parts, $"{own}/", session);
+            ReportedServer.AddTo(_parts, $"{own}/", session, hasLog: log is not null);
         });
 
         var rows = status["members"]?.As(ViewJson.Default.MemberRowArray) ?? [];
@@ -158,7 +163,7 @@ internal sealed class Report(LocalServer server, TimeSpan limit, Output output)
             ? login.Open(address, Session.Patient)
             : throw new CommandException(
                 ExitCode.Unavailable, $"its address or login is not known; {AskThere}");
-        ReportedServer.AddTo(_parts, folder, session);
+        ReportedServer.AddTo(_parts, folder, session, hasLog: false);
         _parts.Try($"{folder}log.txt and the host's other files", () => _parts.Merge(
             folder, HostTask.Run(session, ReportedHost.Task, session.Setting("config_file"))));
     }

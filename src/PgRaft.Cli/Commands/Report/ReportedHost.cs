@@ -13,6 +13,8 @@ internal static class ReportedHost
 {
     public const string Task = "report";
 
+    public const string NameTheLog = "name the log with --log on that host";
+
     private static readonly TimeSpan TaskLimit = TimeSpan.FromSeconds(40);
 
     // The control file also has the nonce from which the member key is made.
@@ -37,11 +39,7 @@ internal static class ReportedHost
     {
         parts.StartFile($"{folder}host.json", () => Describe(server));
         parts.StartFile($"{folder}configuration.txt", () => ConfigurationOf(server));
-        parts.StartFile($"{folder}log.txt", () =>
-            (log ?? ReportedLog.Read(LogsOf(server), server.HasNoServer)) is [_, ..] lines
-                ? lines
-                : throw new IOException(
-                    "no log with lines of pgraft was found; name it with --log on that host"));
+        parts.StartFile($"{folder}log.txt", () => log ?? LogOf(server, parts, folder));
         if (!server.HasNoServer)
         {
             parts.StartFile($"{folder}control.txt", () => ControlOf(server));
@@ -77,6 +75,20 @@ internal static class ReportedHost
         }
         from line in ReportedSettings.LinesOf(Files.Read($"{directory}/{name}"))
         select $"{directory}/{name}:{line}");
+
+    private static string LogOf(LocalServer server, ReportParts parts, string folder)
+    {
+        var (lines, unread) = ReportedLog.ReadEnd(LogsOf(server), server.HasNoServer);
+        if (unread > 0)
+        {
+            parts.Miss(
+                $"{folder}log.txt, older lines", $"{unread >> 20} MB were not read; {NameTheLog}");
+        }
+
+        return lines != ""
+            ? lines
+            : throw new IOException($"no log with lines of pgraft was found; {NameTheLog}");
+    }
 
     private static IEnumerable<string> LogsOf(LocalServer server)
     {
@@ -114,6 +126,5 @@ internal static class ReportedHost
             is not [_, var current] ? []
         : Path.IsPathRooted(current) ? [current]
         : Files.List(Libc.ParentOf($"{server.Data}/{current}"))
-            .Where(path => Path.GetExtension(path) == Path.GetExtension(current))
-            .OrderBy(File.GetLastWriteTimeUtc).TakeLast(3);
+            .Where(path => Path.GetExtension(path) == Path.GetExtension(current));
 }

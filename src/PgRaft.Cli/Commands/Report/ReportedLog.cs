@@ -6,26 +6,62 @@
 // Threading: any thread. Failure: IOException.
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Commands;
 
 internal static partial class ReportedLog
 {
-    private const long MostReadBytes = 256L << 20;
+    private const long MostReadBytes = 512L << 20;
 
     // The answer of a task has at most 1 MiB (shim/sql/jobs.c).
     private const int MostKeptBytes = 512 << 10;
 
-    /// <summary>Returns the newest lines of these files, of which "-" is standard input.</summary>
-    public static string Read(IEnumerable<string> paths, bool isOfService)
+    /// <summary>Reads all of a file that the user has named; "-" is standard input.</summary>
+    public static string Read(string path, bool isOfService) =>
+        Newest(OwnLinesOf(path, 0, isOfService));
+
+    /// <summary>Reads the last bytes of a log whose files are given oldest first.</summary>
+    public static (string Lines, long UnreadBytes) ReadEnd(
+        IEnumerable<string> paths, bool isOfService, long bytes = MostReadBytes)
+    {
+        IEnumerable<string?> lines = [];
+        foreach (string path in paths.Reverse())
+        {
+            long start = new FileInfo(path).Length - bytes;
+            lines = bytes > 0 ? OwnLinesOf(path, start, isOfService).Concat(lines) : lines;
+            bytes = -start;
+        }
+
+        return (Newest(lines), Math.Max(0, -bytes));
+    }
+
+    /// <summary>Returns null if the caller finds no line of that witness or pooler there.</summary>
+    public static string? ReadJournal(string unit)
+    {
+        string[] command = ["20", "journalctl", "-q", "-o", "cat", "-n", "100000", "-u", unit];
+        string lines = Newest(Programs.TryRun("timeout", command, asCaller: true).Output.Split('\n')
+            .Select(line => OwnPartOf(line, isOfService: true, isCsv: false)));
+        return lines == "" ? null : lines;
+    }
+
+    // In an outage each refused connection has a line. Repeated, it would push out all others.
+    private static string Newest(IEnumerable<string?> lines)
     {
         static int BytesOf(string line) => JsonEncodedText.Encode(line).EncodedUtf8Bytes.Length;
 
         var kept = new Queue<string>();
         int bytes = 0;
-        foreach (string line in paths.SelectMany(path => LinesOf(path).Select(line => OwnPartOf(
-            line, isOfService, Path.GetExtension(path) == ".csv"))).OfType<string>())
+        string? before = null;
+        foreach (string line in lines.OfType<string>())
         {
+            string? refusal = line.Split("FATAL: ", 2).ElementAtOrDefault(1);
+            if (refusal is not null && refusal == before)
+            {
+                continue;
+            }
+
+            before = refusal;
             kept.Enqueue(line);
             bytes += BytesOf(line);
             while (bytes > MostKeptBytes)
@@ -54,25 +90,26 @@ internal static partial class ReportedLog
                 : null;
     }
 
-    private static IEnumerable<string> LinesOf(string path)
+    private static IEnumerable<string?> OwnLinesOf(string path, long start, bool isOfService)
     {
         using var stream = path == "-" ? Console.OpenStandardInput() : File.OpenRead(path);
         using var reader = new StreamReader(stream);
-        if (stream is { CanSeek: true, Length: > MostReadBytes })
+        if (start > 0)
         {
-            stream.Seek(-MostReadBytes, SeekOrigin.End);
+            stream.Position = start;
             _ = reader.ReadLine();
         }
 
         while (reader.ReadLine() is { } line)
         {
-            yield return line;
+            yield return OwnPartOf(line, isOfService, Path.GetExtension(path.AsSpan()) is ".csv");
         }
     }
 
     // The first colon with two blanks ends the level. A message's further lines begin with a tab,
-    // which syslog writes as #011.
-    [GeneratedRegex(@"^(?:(?!:  |#011)[^\t]){0,400}?(\p{L}+):  (?:\w{5}: )?pgraft: (.*)")]
+    // which syslog writes as #011 and journalctl as blanks. Both number them, as in "[13-2]".
+    [GeneratedRegex(
+        @"^(?:(?!:  |#011|]: \[\d+-(?!1])\d+])[^\t]){0,400}?(\p{L}+):  (?:\w{5}: )?pgraft: (.*)")]
     private static partial Regex PlainLine();
 
     [GeneratedRegex(""",(\p{L}+),\w{5},"pgraft: ((?:[^"]|"")*)""")]

@@ -37,9 +37,16 @@ internal static class ReportedServer
         "failover_history",
     ];
 
-    public static void AddTo(ReportParts parts, string folder, Session session)
+    public static void AddTo(ReportParts parts, string folder, Session session, bool hasLog)
     {
         session.Execute("SET pgraft.request_timeout = 3000");
+        if (!hasLog && session.IsTrue("current_setting('log_destination') !~* 'stderr|csv|json'"))
+        {
+            parts.Miss(
+                $"{folder}log.txt, newer lines",
+                $"the server logs to no file; {ReportedHost.NameTheLog}");
+        }
+
         parts.TryFile($"{folder}settings.txt", () => SettingsOf(session));
         foreach (var (name, query) in
             OfPostgres.Concat(OwnViews.Select(view => ($"pgraft.{view}", $"TABLE pgraft.{view}"))))

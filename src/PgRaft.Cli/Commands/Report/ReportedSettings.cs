@@ -18,7 +18,7 @@ internal static partial class ReportedSettings
         "pgraft.address", "pgraft.archive_overflow", "pgraft.cluster_id", "pgraft.data_dir",
         "pgraft.initial_cluster", "pgraft.listen_address", "pgraft.metrics_address",
         "pgraft.read_consistency", "pgraft.replica_of", "pgraft.replication_address",
-        "pgraft.shared_settings", "pgraft.zone",
+        "pgraft.role", "pgraft.shared_settings", "pgraft.zone", "log_statement", "pool_mode",
     ];
 
     public static string ValueOf(string name, string value, bool isText) =>
