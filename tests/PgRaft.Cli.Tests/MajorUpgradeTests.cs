@@ -144,17 +144,20 @@ public sealed class MajorUpgradeTests : PoolerTest
         await first.ExpectAsync(3, "--stay-strict", check);
 
         // Only the restore of the schema finds that the new version lacks this column.
-        await first.SqlAsync("CREATE VIEW stale AS SELECT wal_write FROM pg_stat_wal");
+        var (column, view) = await NewMajor.RunningOn(first) == "18"
+            ? ("sync_error_count", "pg_stat_subscription_stats")
+            : ("wal_write", "pg_stat_wal");
+        await first.SqlAsync($"CREATE VIEW stale AS SELECT {column} FROM {view}");
         string[] strict = [.. NewMajor.Upgrade, "--stay-strict"];
-        await first.ExpectAsync(3, "wal_write", [.. strict, "--check"]);
+        await first.ExpectAsync(3, column, [.. strict, "--check"]);
         await first.SqlAsync("DROP VIEW stale");
 
         // The same view is made after the check, so pg_upgrade itself fails.
-        var failing = first.ExpectAsync(1, "wal_write", strict);
+        var failing = first.ExpectAsync(1, column, strict);
         await Poll.UntilAsync(
             "the upgrade begins", () => File.Exists($"{first.Home}/upgrade/setup.json"),
             TimeSpan.FromMinutes(3));
-        await first.SqlAsync("CREATE VIEW stale AS SELECT wal_write FROM pg_stat_wal");
+        await first.SqlAsync($"CREATE VIEW stale AS SELECT {column} FROM {view}");
         Assert.Contains("does not keep the slots mine", await failing);
 
         await first.SqlAsync("INSERT INTO t VALUES (2); DROP VIEW stale");

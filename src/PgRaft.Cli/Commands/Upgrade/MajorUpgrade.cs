@@ -183,6 +183,11 @@ internal sealed class MajorUpgrade(Journal journal, SetupOptions options, Output
             standstill.HoldPoolers(_wait, (int)_result[UpgradePlan.Hold]!);
             _pause.Start();
             standstill.Reach(Standbys);
+            if (Plan.Old.Major >= UpgradePlan.FirstThatKeepsSlots)
+            {
+                standstill.AwaitConsumers();
+            }
+
             GenerationOn(Plan.Old).RemoveOthers(local);
             HostTrial.Save(Plan.Old.Server, local);
             OldControl.Stop();

@@ -40,7 +40,15 @@ internal sealed class Standstill(Side side, Session local, Output output)
             WHERE starts_with(application_name, $1) AND flush_lsn >= $2::pg_lsn)
         """;
 
+    private const string LateSlots = """
+        (SELECT string_agg(slot_name, ', ') FROM pg_replication_slots
+        WHERE active AND NOT temporary AND confirmed_flush_lsn < $1::pg_lsn)
+        """;
+
     private const int HearingMs = 2000;
+
+    // pg_recvlogical flushes every 10 s, and reports every 10 s.
+    private const int ConfirmingMs = 25_000;
 
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(10);
@@ -77,6 +85,19 @@ internal sealed class Standstill(Side side, Session local, Output output)
         // The checkpoint also flushes commits that have not waited for the disk.
         local.Execute("CHECKPOINT");
         AwaitStandbys(standbys, Limit);
+    }
+
+    /// <summary>pg_upgrade refuses a slot with changes that are not confirmed, and a primary that
+    /// stops does not wait for its consumers. Whether a late one lacks any is left to pg_upgrade.
+    /// </summary>
+    public void AwaitConsumers()
+    {
+        var end = local.Value("pg_current_wal_flush_lsn()");
+        long giveUpMs = Environment.TickCount64 + ConfirmingMs;
+        Wait.For(output, TimeSpan.FromMilliseconds(2 * ConfirmingMs), () =>
+            Environment.TickCount64 < giveUpMs && local.Value(LateSlots, end) is { } late
+                ? $"the consumers of the slots {late} have not confirmed the last changes"
+                : null);
     }
 
     /// <summary>Returns when those standbys have flushed the WAL that the primary has

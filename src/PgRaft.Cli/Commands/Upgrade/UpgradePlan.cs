@@ -27,7 +27,7 @@ internal sealed class UpgradePlan(
     public const string Hold = "hold_seconds";
 
     // pg_upgrade keeps logical slots and the state of subscriptions from this version on.
-    private const int FirstThatKeepsSlots = 17;
+    public const int FirstThatKeepsSlots = 17;
 
     // This is about what a network of 1 Gbit/s carries.
     private const long AssumedBytesPerSecond = 100L << 20;
