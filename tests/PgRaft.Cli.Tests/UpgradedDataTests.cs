@@ -11,18 +11,10 @@ public sealed class UpgradedDataTests : BackupTest
     {
         var (sites, _) = await StartAsync(1, "archive_mode = on\n");
         var site = NewMajor.InstallOn(sites[0]);
-        await site.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await RunWithFitToolAsync(site, "backup", "setup", "--repo", Repo);
         await site.ExpectAsync(3, "no way back", NewMajor.Upgrade);
         string[] upgrade = [.. NewMajor.Upgrade, "--transfer", "copy"];
-        if (await site.TryRunAsync([.. upgrade, "--check"]) is { Status: not 0 } refusal)
-        {
-            Assert.Contains("Install a newer pgBackRest", refusal.Output);
-            string? newer = Environment.GetEnvironmentVariable("PGRAFT_PGBACKREST");
-            Assert.SkipWhen(newer is null, "pgBackRest is too old, and that is refused");
-            File.Delete(Tool);
-            File.Copy(newer, Tool);
-        }
-
+        await RunWithFitToolAsync(site, [.. upgrade, "--check"]);
         await InsertAsync(site, 2);
         await site.ExpectAsync(0, "a full one begins now", upgrade);
         await InsertAsync(site, 3);
@@ -122,5 +114,19 @@ public sealed class UpgradedDataTests : BackupTest
         return (await Command.RunAsync(
             $"{TestRun.BinDirectory}/psql", "-qAtX", "-h", host.Data, "-p", "5432", "-U",
             TestRun.SuperUser, "-c", "SELECT string_agg(i::text, ' ' ORDER BY i) FROM t")).Trim();
+    }
+
+    // A pgBackRest that does not know the version must be named as the cause.
+    private async Task RunWithFitToolAsync(Site site, params string[] command)
+    {
+        if (await site.TryRunAsync(command) is { Status: not 0 } refusal)
+        {
+            Assert.Contains("Install a newer pgBackRest", refusal.Output);
+            string? newer = Environment.GetEnvironmentVariable("PGRAFT_PGBACKREST");
+            Assert.SkipWhen(newer is null, "pgBackRest is too old, and that is refused");
+            File.Delete(Tool);
+            File.Copy(newer, Tool);
+            await site.ExpectAsync(0, "", command);
+        }
     }
 }

@@ -302,7 +302,7 @@ internal sealed partial class NewData(Sides sides, TimeSpan stallLimit, Output o
         {
             throw new CommandException(
                 ExitCode.Refused, $"{program} cannot back up PostgreSQL {sides.New.Major}",
-                "Install a newer pgBackRest on every server's host.", e.Message);
+                PgBackRest.InstallNewer, e.Message);
         }
     }
 

@@ -11,6 +11,8 @@ namespace PgRaft.Cli.Data;
 /// <param name="Directory">The directory for its configuration and its locks.</param>
 internal sealed record PgBackRest(string Program, string Directory)
 {
+    public const string InstallNewer = "Install a newer pgBackRest on every server's host.";
+
     /// <summary>Every cluster uses the same stanza, so a restore need not be told its
     /// name.</summary>
     public const string Stanza = "pgraft";
@@ -184,9 +186,12 @@ internal sealed record PgBackRest(string Program, string Directory)
         string? problem = invalid is [_, ..] ? string.Join("; ", invalid.Distinct())
             : result.Status == 0 ? null
             : log.Error ?? $"it has ended with status {result.Status}";
-        return problem is null
-            ? answer
-            : throw new CommandException(ExitCode.Failed, $"pgBackRest has failed: {problem}");
+
+        // Why it finds no primary is only among its warnings.
+        string? cause = log.Warnings.Find(line => line.Contains("unable to check pg"));
+        return problem is null ? answer : throw new CommandException(
+            ExitCode.Failed, $"pgBackRest has failed: {problem}",
+            cause?.Contains("VersionNotSupported") == true ? InstallNewer : null, cause);
     }
 
     private (int Status, string Output) TryRun(Tool tool)
