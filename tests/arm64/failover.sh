@@ -76,7 +76,8 @@ kill -KILL "$postmaster" "${children[@]}" || :
 await find_new_primary
 write_rows "$primary" 1000001 1000100
 
-pg_ctlcluster "$MAJOR" s1 start
+# This gives up waiting during a slow rewind, which goes on.  Debian's unit ignores its status too.
+pg_ctlcluster "$MAJOR" s1 start || :
 await pgraft status -D "$DATA$primary"
 cat last.out
 [ "$(sql 1 -c 'SELECT pg_is_in_recovery()')" = t ]
