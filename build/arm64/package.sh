@@ -18,8 +18,8 @@
 make_root()
 {
     local CODENAME=$1 MAJOR=${MAJOR_OF[$1]} IMAGE=${PGRAFT_HOSTS_CACHE:-$PGRAFT_ROOT/artifacts/hosts}/$1
-    local qemu='qemu-user qemu-user-binfmt' pgxs=postgresql-common-dev
-    [ "$CODENAME" != bookworm ] || qemu=qemu-user-static pgxs=
+    local downloads='qemu-user qemu-user-binfmt postgresql-server-dev-all' pgxs=postgresql-common-dev
+    [ "$CODENAME" != bookworm ] || downloads='qemu-user-static postgresql-server-dev-all:arm64' pgxs=
     make_image
     make_layer "$IMAGE.arm64" "$IMAGE" "
         dpkg --add-architecture arm64
@@ -29,12 +29,12 @@ make_root()
             gcc-aarch64-linux-gnu libc6-dev-arm64-cross libkrb5-dev:arm64 libpq-dev:arm64 zlib1g-dev:arm64 \
             postgresql-$MAJOR:arm64 postgresql-client-$MAJOR:arm64
         cd /var/cache/apt/archives
-        apt-get download -q $qemu postgresql-server-dev-all:arm64 postgresql-server-dev-$MAJOR:arm64
+        apt-get download -q $downloads postgresql-server-dev-$MAJOR:arm64
         dpkg --force-depends --install postgresql-server-dev-*.deb
         find . -name 'qemu-*.deb' -exec dpkg-deb -x {} / ';'
         apt-get clean
         ln -s /usr/bin/aarch64-linux-gnu-gcc /usr/local/bin/gcc
-        echo host-arch=arm64 >/etc/dpkg/buildpackage.conf" >&2
+        printf '%s\n' host-arch=arm64 no-check-builddeps >/etc/dpkg/buildpackage.conf" >&2
 }
 
 main()

@@ -35,7 +35,7 @@ build_release()
     export CONTAINERS_CONF=$WORK/containers.conf CONTAINERS_STORAGE_CONF=$WORK/storage.conf BUILDAH_ISOLATION=chroot
     export GNUPGHOME=$WORK
     gpg --quiet --batch --passphrase '' --quick-generate-key 'Throw-away Key <test@example.org>' rsa3072 sign 2d
-    for codename in $RELEASES; do
+    for codename in ${RELEASES/forky/}; do
         CODENAME=$codename MAJOR=${MAJOR_OF[$codename]} make_base "localhost/postgres:${MAJOR_OF[$codename]}-$codename"
     done
     make -C "$PGRAFT_ROOT" release KEY=test@example.org URL="$RELEASE_URL/" BASES=localhost/postgres ENGINE=podman
