@@ -39,6 +39,11 @@ write_rows()
     seq "$2" "$3" | sed 's/.*/INSERT INTO t VALUES (&);\n\\echo &/' | sql "$1" >>acknowledged
 }
 
+has_two_standbys()
+{
+    [ "$(sql 1 -c "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'")" = 2 ]
+}
+
 find_new_primary()
 {
     for primary in 2 3; do
@@ -62,9 +67,12 @@ done
 join=$(pgraft init --address 127.0.0.1 -D "${DATA}1")
 sql 1 -c 'SELECT version()' | grep aarch64
 sql 1 -c 'CREATE TABLE t (i int)' -c "SELECT pgraft_configure_failover(failover_after => '10 s')" >/dev/null
+
+# An emulated login can take so long that the primary counts as taking no connections, and would hand over.
+pgraft pause 1h -D "${DATA}1"
 $join -D "${DATA}2"
 $join -D "${DATA}3"
-await pgraft status -D "${DATA}1"
+await has_two_standbys
 
 write_rows 1 1 1000000 2>/dev/null || : &
 await grep -x 500 acknowledged
@@ -73,6 +81,7 @@ mapfile -t children < <(pgrep -P "$postmaster")
 
 # A child may have ended meanwhile.
 kill -KILL "$postmaster" "${children[@]}" || :
+await sql 2 -c 'SELECT pgraft_maintenance(NULL)'
 await find_new_primary
 write_rows "$primary" 1000001 1000100
 
