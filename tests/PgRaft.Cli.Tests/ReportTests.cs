@@ -20,12 +20,15 @@ public sealed class ReportTests : LivedInTest
         string build = (await Command.RunAsync(Site.Program, "--version")).Trim();
         Assert.StartsWith($"{File.ReadAllText($"{TestRun.Top}/VERSION").Trim()}+", build);
         await standby.AwaitAsync(6, Planted, "status");
+        File.AppendAllText(
+            $"{standby.Config}/pg_hba.conf", $"local a b ldap ldapbindpasswd= {Planted}\n");
 
         var all = await ReportAsync(words => standby.TryRunAsync(words));
         Assert.DoesNotContain("Missing: node", all["summary.txt"]);
         Assert.Contains("a pooler cannot be asked", all["summary.txt"]);
         Assert.Contains("work_mem: (left out)", all["status.txt"]);
         Assert.Contains("file_differs", all["findings.json"]);
+        Assert.Contains("pg_hba.conf: (left out)", all["findings.json"]);
         Assert.Contains("switchover", all["history.txt"]);
         foreach (string node in (string[])["node-1", "node-2"])
         {
@@ -40,15 +43,12 @@ public sealed class ReportTests : LivedInTest
         Assert.Contains("serving", ofPooler["this-host/status.txt"]);
 
         await primary.SqlAsync("ALTER SYSTEM SET log_destination = ''");
-        File.AppendAllText(
-            $"{primary.Config}/pg_hba.conf", $"local a b ldap ldapbindpasswd= {Planted}\n");
         await primary.PgCtlAsync("reload");
         await standby.CrashAsync();
         var half = await ReportAsync(words => standby.TryRunAsync(words));
         Assert.Contains("Missing: node-1: no server runs", half["summary.txt"]);
         Assert.Contains("[2000]", half["node-2/log.txt"]);
         Assert.Contains("node-2/log.txt, newer lines", half["summary.txt"]);
-        Assert.Contains("pg_hba.conf: (left out)", half["findings.json"]);
         Assert.Contains("quorum", half["node-2/pgraft.health.json"]);
 
         await primary.CrashAsync();
