@@ -271,7 +271,7 @@ run_tests = @$(TOP)/build/test-tools.sh $(1) && $(TOP)/build/setup.sh && \
 test: ## run the tests for every day, in 5 minutes (TIER="unit abi" runs some tiers)
 	$(call run_tests,everyday)
 
-test-all: ## run all other kinds of tests, a core of them on PostgreSQL 14 and 18, and verify, in 45 minutes
+test-all: ## run all other kinds of tests, a core of them on PostgreSQL 14 and 18, and verify, in 55 minutes
 	$(call run_tests,slow)
 
 test-release: ## before a release: rarer cases, and more seeds, sizes, versions and ways to install, in 40 minutes

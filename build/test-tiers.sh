@@ -24,7 +24,7 @@ readonly BACKGROUND_TIERS=(regress abi unit packages build verify)
 # shellcheck disable=SC2034
 readonly EVERYDAY_MINUTES=5
 # shellcheck disable=SC2034
-readonly SLOW_MINUTES=45
+readonly SLOW_MINUTES=55
 # shellcheck disable=SC2034
 readonly RELEASE_MINUTES=40
 
