@@ -179,9 +179,12 @@ upgrade()
     run 2 "$invitation"
     require_only "$NEW_MAJOR" 1 2 3
 
-    # pgaudit has no script that leads from one major version to the next.
-    sql 1 "$(sql 1 "SELECT format('ALTER EXTENSION %I UPDATE;', name) FROM pg_available_extensions
-        WHERE installed_version <> default_version AND name <> 'pgaudit'" -d shop)" -d shop
+    # pgaudit has no script for an update, and that of pg_stat_statements drops a view which pg_stat_kcache needs.
+    sql 1 'DROP EXTENSION pg_stat_kcache' -d shop
+    sql 1 "$(sql 1 "SELECT format('ALTER EXTENSION %I UPDATE;', name)
+        FROM pg_available_extensions, pg_extension_update_paths(name)
+        WHERE source = installed_version AND target = default_version AND path IS NOT NULL" -d shop)" -d shop
+    sql 1 'CREATE EXTENSION pg_stat_kcache' -d shop
     create_hypertable
     order 1 4
     check_after 'an upgrade' '1 2 3 4'
