@@ -52,7 +52,7 @@ step_apt_finds_the_packages_for_arm64()
 {
     local codename
     for codename in ${RELEASES/forky/}; do
-        local -a apt=(apt_of_other_debian "$PWD/$codename" -oAPT::Architecture{,s}=arm64 "-oDir::Etc::SourceParts=$PWD")
+        local -a apt=(apt_of_other_debian "$PWD/$codename" -oAPT::Architecture{,s}"=arm64" "-oDir::Etc::SourceParts=$PWD")
         mkdir -p "$codename/lists/partial"
         follow_page sources "s/bookworm/$codename/"
         "${apt[@]}" update

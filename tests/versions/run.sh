@@ -243,7 +243,7 @@ main()
     if [ ${#versions[@]} -ge 2 ]; then
         say "== together: running"
         test_together "${versions[@]}" >"$(report_of together)" 2>&1 || :
-        count_results together $((3 ${is_core:+- 1}))
+        count_results together "$([ -n "$is_core" ] && echo 2 || echo 3)"
     fi
     printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
     [ "$failed" -eq 0 ] && [ "$passed" -gt 0 ]
