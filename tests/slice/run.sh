@@ -3,15 +3,17 @@
 #
 #   tests/slice/run.sh [COMMIT]      (default: this tree's)
 #
-# The commit chooses the slice: a class of `make test-release`, a guard of `make mutations`, or a chaos
-# run with a new seed.  The test projects must be built, and PGRAFT_BINDIR must name the stage, as
-# `make test-all TIER=slice` has it.  The last line is `N passed, N failed, N skipped`.
+# The commit chooses the slice: a class of `make test-release`, or a chaos run with a new seed.  Mutations
+# are left out, because a test can hang for ten minutes without its guard.
+#
+# The test projects must be built, and PGRAFT_BINDIR must name the stage, as `make test-all TIER=slice` has it.
+# The last line is `N passed, N failed, N skipped`.
 
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
 . "$PGRAFT_ROOT/build/test-results.sh"
 cd "$PGRAFT_ROOT" || exit
 
-readonly KINDS=(release_class release_class mutation chaos)
+readonly KINDS=(release_class release_class release_class chaos)
 
 # number: prints one of the input's lines.
 choose()
@@ -39,17 +41,6 @@ run_release_class()
     count_project sliced "$status"
     count_of sliced | xargs printf '%d passed, %d failed, %d skipped\n'
     return "$status"
-}
-
-# The guards that are tested on real servers are left out, because each needs a native build.
-run_mutation()
-{
-    local guard
-    guard=$(awk '/^name / { name = substr($0, 8); quick[name] }
-        /^test +PgRaft\.(Cli|Cluster)\./ { delete quick[name] }
-        END { for (name in quick) print name }' tests/mutations/mutations.txt | choose "$1")
-    say "== slice: the guard \"$guard\" of make mutations"
-    tests/mutations/run.sh "$guard"
 }
 
 run_chaos()
