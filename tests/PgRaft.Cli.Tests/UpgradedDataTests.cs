@@ -11,7 +11,8 @@ public sealed class UpgradedDataTests : BackupTest
     {
         var (sites, _) = await StartAsync(1, "archive_mode = on\n");
         var site = NewMajor.InstallOn(sites[0]);
-        await RunWithFitToolAsync(site, "backup", "setup", "--repo", Repo);
+        Assert.Contains(
+            "Restorable from", await RunWithFitToolAsync(site, "backup", "setup", "--repo", Repo));
         await site.ExpectAsync(3, "no way back", NewMajor.Upgrade);
         string[] upgrade = [.. NewMajor.Upgrade, "--transfer", "copy"];
         await RunWithFitToolAsync(site, [.. upgrade, "--check"]);
@@ -117,16 +118,19 @@ public sealed class UpgradedDataTests : BackupTest
     }
 
     // A pgBackRest that does not know the version must be named as the cause.
-    private async Task RunWithFitToolAsync(Site site, params string[] command)
+    private async Task<string> RunWithFitToolAsync(Site site, params string[] command)
     {
-        if (await site.TryRunAsync(command) is { Status: not 0 } refusal)
+        var result = await site.TryRunAsync(command);
+        if (result.Status == 0)
         {
-            Assert.Contains("Install a newer pgBackRest", refusal.Output);
-            string? newer = Environment.GetEnvironmentVariable("PGRAFT_PGBACKREST");
-            Assert.SkipWhen(newer is null, "pgBackRest is too old, and that is refused");
-            File.Delete(Tool);
-            File.Copy(newer, Tool);
-            await site.ExpectAsync(0, "", command);
+            return result.Output;
         }
+
+        Assert.Contains("Install a newer pgBackRest", result.Output);
+        string? newer = Environment.GetEnvironmentVariable("PGRAFT_PGBACKREST");
+        Assert.SkipWhen(newer is null, "pgBackRest is too old, and that is refused");
+        File.Delete(Tool);
+        File.Copy(newer, Tool);
+        return await site.ExpectAsync(0, "", command);
     }
 }
