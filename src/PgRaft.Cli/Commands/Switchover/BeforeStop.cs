@@ -102,10 +102,9 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
 
         output.Step("Primary", $"node {id} is about to stop, and switches over");
         session.Execute("SET pgraft.request_timeout = '15s'");
+        var order = new SwitchoverOrder(cluster, session, output);
         _hasSwitched = null;
-        var primary = session.Value(
-            $"CASE WHEN {session.Schema}.pgraft_switchover() "
-                + "THEN (SELECT primary_id FROM pgraft.failover) END");
+        var primary = order.Give(target: null);
         _hasSwitched = true;
         return $"node {primary} is the primary now{AwaitStandby()}";
     }

@@ -49,12 +49,13 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
                 throw refusal;
             }
 
+            var order = new SwitchoverOrder(cluster, session, output);
             using var change = id is not null && id == PrimaryId()
                 ? null
                 : PlannedChange.Begin(cluster, wait ?? PlannedChange.UsualLimit, output);
             try
             {
-                ChangePrimary(session, "pgraft_switchover($1::integer)", id);
+                TellPrimary(order.Give(id));
             }
             catch (CommandException e)
             {
@@ -71,7 +72,11 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         output.Confirm("Acknowledged commits may be lost. Continue?", isConfirmed || !acceptsLoss);
         using var first = cluster.OpenForOrder();
         using var standby = first.IsTrue("pg_is_in_recovery()") ? null : TryOpenStandby(first);
-        return ChangePrimary(standby ?? first, "pgraft_failover($1::boolean)", acceptsLoss);
+        var session = standby ?? first;
+        return TellPrimary(session.Value(
+            $"CASE WHEN {session.Schema}.pgraft_failover($1::boolean) "
+                + "THEN (SELECT primary_id FROM pgraft.failover) END",
+            acceptsLoss));
     }
 
     public ExitCode Pause(TimeSpan time)
@@ -161,15 +166,8 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
     private static int NodeIdOf(Session session, string name) => session.FindNode(
         name.Replace("node ", "", StringComparison.OrdinalIgnoreCase).Trim());
 
-    // The order and the query are one statement, because the old primary ends the session after its
-    // answer.
-    private ExitCode ChangePrimary(Session session, string call, object? argument)
-    {
-        var primary = session.Value(
-            $"CASE WHEN {session.Schema}.{call} THEN (SELECT primary_id FROM pgraft.failover) END",
-            argument);
-        return Done("primary_id", primary, $"Node {primary} is the primary.");
-    }
+    private ExitCode TellPrimary(JsonNode? primary) =>
+        Done("primary_id", primary, $"Node {primary} is the primary.");
 
     private JsonNode? SetMaintenance(string? interval)
     {
