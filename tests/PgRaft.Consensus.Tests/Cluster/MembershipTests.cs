@@ -327,9 +327,11 @@ public sealed class MembershipTests
             cluster.Nodes,
             n => Assert.Contains(mover.Address, n.Node.GetMembers().Select(m => m.Address)));
 
-        // It can be elected, and the others find it.
+        // It can be elected, and the former leader finds it when it needs its vote.
         await followers[1].StopAsync();
         await cluster.PutAsync("with", "its vote");
+        await MoveTests.TransferAsync(cluster, await cluster.LeaderAsync(), mover);
+        await MoveTests.TransferAsync(cluster, mover, leader);
         await followers[1].StartAsync(TestCluster.Limit);
         await cluster.AgreeAsync();
     }

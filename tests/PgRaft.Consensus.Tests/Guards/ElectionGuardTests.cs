@@ -69,6 +69,36 @@ public sealed class ElectionGuardTests
         await cluster.LeaderAsync();
     }
 
+    // The vote waits, because its candidate must be made a member first (hazard 30).
+    [Fact]
+    public async Task An_append_does_not_overtake_a_vote_that_has_been_checked()
+    {
+        var clock = new TestClock(rate: 1);
+        using var two = new AbsentMember(2);
+        using var three = new AbsentMember(3);
+        await using var cluster = new TestCluster();
+        var node = cluster.Add(cluster.Prepare(1, new SimulatedDisk(), clock, founding: true));
+        cluster.Found([node.Address, two.Address, three.Address]);
+        await node.StartAsync(TestCluster.Limit);
+        await using var leader = node.CallAs(2);
+        await using var candidate = node.CallAs(4);
+        clock.Jump(TimeSpan.FromSeconds(5));
+        var gate = NewGate;
+        var hosting = await HostUntilAsync(node, gate);
+        long messages = node.Node.Status.MessagesProcessed;
+
+        var vote = candidate.VoteAsync(11);
+        await cluster.UntilAsync(() => node.Node.Status.MessagesProcessed > messages, "the vote");
+        await cluster.NeverAsync(() => vote.IsCompleted, "The vote did not wait");
+        var append = leader.AppendAsync(10, 0, 0);
+        await cluster.NeverAsync(() => node.Node.Log.Term == 10, "The append came first");
+        gate.SetResult(true);
+        await hosting;
+
+        Assert.True((await vote).Granted);
+        Assert.Equal(11, (await append).Term);
+    }
+
     // A leader counts an acknowledged heartbeat from when it was sent, a candidate its vote: one of
     // the two must be refused. Both wait for the node's candidacy, whose term hangs in the disk.
     // The vote waits twice, because the candidate is made a member first (hazard 30): the

@@ -88,11 +88,17 @@ public sealed class FollowingGuardTests
         var waiting = leader.AppendAsync(term, last, term, LogFixture.Record(last + 1, term));
         peer.Votes = true;
         long began = Environment.TickCount64;
+
+        // The engine may ask so late that the disk counts as stalled, which is another guard.
+        await cluster.UntilAsync(
+            () => node.Node.Parts.Member.Disk.BusyMs > 1200, "its shortest timeout to pass");
+        bool wouldStand = node.Node.Parts.Member.Candidacy.MayCampaign();
         await cluster.UntilAsync(
             () => Environment.TickCount64 - began > 2000 || node.Node.Log.Term > term,
             "its election timeout to pass");
         release.Set();
         await waiting;
+        Assert.False(wouldStand);
         Assert.Equal(term, node.Node.Log.Term);
     }
 

@@ -33,8 +33,12 @@ public sealed class NameGuardTests
             answer.Int64(7);
             return ValueTask.CompletedTask;
         });
+
+        // The channels to one member share it.
+        var lookup = new HostLookup(Name, Resolve);
+        var ofAnotherChannel = lookup.FindAsync(TestCluster.Limit);
         await using var channel = FakePeer.Call(
-            fake.Address with { Host = Name }, asNodeId: 1, lookup: new HostLookup(Name, Resolve));
+            fake.Address with { Host = Name }, asNodeId: 1, lookup: lookup);
         for (int i = 0; i < 3; i++)
         {
             var failure = await Assert.ThrowsAsync<PeerUnavailableException>(
@@ -49,6 +53,7 @@ public sealed class NameGuardTests
         answers.Set();
 
         Assert.Equal(7, new BodyReader(await call).Int64());
+        await ofAnotherChannel;
         Assert.Equal(1, lookups);
         Assert.False(onPool);
     }

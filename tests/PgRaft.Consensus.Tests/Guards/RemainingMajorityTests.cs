@@ -75,7 +75,7 @@ public sealed class RemainingMajorityTests
         await using var network = new FaultyNetwork();
         await using var cluster = PatientCluster(network);
         var leader = await LeaderWithoutNode2Async(cluster, network);
-        var removal = await RemoveUntilItWaitsAsync(cluster, ofItself, TestCluster.Limit);
+        var removal = await RemoveUntilItWaitsAsync(cluster, ofItself, CancellationToken.None);
 
         await leader.Node.Engine.StepDownAsync(CancellationToken.None);
 

@@ -70,7 +70,9 @@ public sealed class SnapshotSendingTests
             link.Dispose();
         }
 
-        await TestCluster.UntilAsync(() => !member.Contact.SendingSnapshot);
+        // After ten seconds without an answer the transfer would end anyway.
+        await TestCluster.UntilAsync(() => !member.Contact.SendingSnapshot)
+            .WaitAsync(TimeSpan.FromSeconds(7), TestCluster.Limit);
         Assert.Equal(long.MaxValue, fixture.Log.Retention.First);
     }
 

@@ -66,6 +66,9 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
     /// <summary>Called when it has begun to follow another server, with the lock.</summary>
     public Action? Followed { get; set; }
 
+    /// <summary>What its parser says of the login rules; null = it accepts them.</summary>
+    public PgraftException? LoginComplaint { get; set; }
+
     public bool IsConnected => IsUp && !IsDeaf && Role == ServerRole.Standby && Upstream != 0
         && servers[Upstream] is { IsUp: true, Role: ServerRole.Primary };
 
@@ -112,7 +115,8 @@ internal sealed class FakeDatabase(FakeServers servers, Lock gate, int id) : IDa
     public Task<ServerState> ApplySettingsAsync(long revision, bool isForPromotion) =>
         GetStateAsync();
 
-    public Task<ServerState> TryLoginRulesAsync() => GetStateAsync();
+    public Task<ServerState> TryLoginRulesAsync() =>
+        LoginComplaint is null ? GetStateAsync() : Task.FromException<ServerState>(LoginComplaint);
 
     public Task<ServerState> ReloadAsync() => GetStateAsync();
 

@@ -83,8 +83,9 @@ public sealed class RemovedNodeTests : IAsyncLifetime
         var read = other.CallAsync(RequestCode.KvGet, "k", true);
         await Eventually.TrueAsync(() => _host.Status.Last.RequestsPending == 2, "both wait");
         Remove();
-        Assert.Equal(StatusCode.WrongState, (await write).Status);
-        Assert.Equal(StatusCode.WrongState, (await read).Status);
+        Assert.All(await Task.WhenAll(write, read), answer => Assert.Equal(
+            (StatusCode.WrongState, "this node was removed from the cluster"),
+            (answer.Status, answer.Message)));
     }
 
     [Fact]
