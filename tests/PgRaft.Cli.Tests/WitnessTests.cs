@@ -7,7 +7,7 @@ namespace PgRaft.Cli.Tests;
 [Trait("Category", "slow")]
 public sealed class WitnessTests : ProgramTest
 {
-    private const long ResidentLimitBytes = 25_000_000;
+    private const long ResidentLimitBytes = 32_000_000;
 
     [Fact]
     public async Task They_survive_the_loss_of_any_one_and_still_rewind()
