@@ -279,7 +279,12 @@ internal sealed class ContainerSimulation
     private void Copy(Box box, Group cluster)
     {
         box.Spell = $"{++_spells}";
-        if (PrimaryOf(cluster) is not null)
+
+        // A recovery on this host may have made it a member since the decision. The join checks
+        // that under its lock (Join.IsMember), and leaves a member as it is.
+        bool isMember = box.Cluster == cluster && box.Major == cluster.Major
+            && cluster.Seats.GetValueOrDefault(box.NodeId) == box.Host;
+        if (!isMember && PrimaryOf(cluster) is not null)
         {
             (box.Contents, box.Cluster, box.NodeId) = (Contents.Unfinished, cluster, 0);
         }

@@ -18,6 +18,16 @@ public sealed class ContainerSimulationTests
     [Trait("Category", "long")]
     public void Two_hundred_thousand_seeds_begin_no_second_cluster() => Search(200_000);
 
+    [Fact]
+    public void A_recovery_between_the_decision_to_join_and_the_join_gives_no_second_vote()
+    {
+        var simulation = new ContainerSimulation(seed: 131_623, Withheld.Nothing);
+        simulation.Run(Steps);
+        simulation.Settle();
+
+        Assert.Null(simulation.Violation);
+    }
+
     private static void Search(int seeds)
     {
         var deeds = new HashSet<Deed>();
