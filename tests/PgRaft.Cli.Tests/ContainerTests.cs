@@ -215,6 +215,7 @@ public sealed class ContainerTests : ProgramTest
         await AwaitLogAsync(third, "this member was removed, and joins again");
         await AwaitSqlAsync(Members, "3", third);
         await AwaitHealthyAsync(_sites);
+        await Poll.UntilAsync("its join has ended", () => Task.FromResult(IsUnlocked(third)));
 
         await KillAsync(first, second);
         Array.ForEach([first, second], LoseVolume);
@@ -302,6 +303,12 @@ public sealed class ContainerTests : ProgramTest
                     new Uri($"http://{site.Address}:7080/readiness"))).IsSuccessStatusCode,
                 Patience);
         }
+    }
+
+    private static bool IsUnlocked(Site site)
+    {
+        using var free = Host.FileLock.TryTake($"{site.Home}/{Member.MemberFiles.Lock}");
+        return free is not null;
     }
 
     private static async Task MakePrimaryAsync(Site site)

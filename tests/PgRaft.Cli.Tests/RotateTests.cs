@@ -197,6 +197,8 @@ public sealed class RotateTests : BackupTest
         Directory.Delete(obstacle);
         await first.AwaitAsync(0, "", "remove", "2");
 
+        // A server that knows of its removal refuses first. Without it, the command asks the other.
+        await second.PgCtlAsync("stop");
         string printed = await second.ExpectAsync(3, "must not learn the new secrets", "rotate");
 
         Assert.Contains("continues the rotation", printed);

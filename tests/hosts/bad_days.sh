@@ -221,7 +221,11 @@ step_new_secrets_lock_a_removed_host_out()
     on 6 "systemctl stop postgresql@$MAJOR-main"
     run 1 "pgraft remove $(sql 1 "SELECT node_id FROM pgraft.nodes WHERE address = '10.0.1.16'")"
     run 6 "$login"
-    run_without_warning 4 "$(command_of docs/operate/rotate.md 'pgraft rotate')"
+    run 4 "$(command_of docs/operate/rotate.md 'pgraft rotate')"
+
+    # This cluster has been recovered in an earlier step.
+    printed 'has left members behind'
+    output=$(grep -v 'has left members behind' <<<"$output") has_not_warned
     run 6 "! ($login)"
     printed 'password authentication failed'
     await_healthy 1

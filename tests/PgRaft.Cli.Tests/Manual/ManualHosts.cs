@@ -45,6 +45,9 @@ internal sealed class ManualHosts(HostNetwork network, Site[] sites, string shar
         }
         """;
 
+    // A restore without a member watches the repository for 75 s, beside its work.
+    private static readonly TimeSpan BlockLimit = Command.Deadline + TimeSpan.FromSeconds(75);
+
     private string _token = "";
 
     /// <summary>Runs shell commands. TOKEN in them is the join token that was printed last, and
@@ -63,8 +66,9 @@ internal sealed class ManualHosts(HostNetwork network, Site[] sites, string shar
             {Functions}
             {real}
             """;
-        var result = await Command.TryRunAsServerUserInAsync(
-            network.PlaceOf(host), "bash", ["-e", "-c", script]);
+        var result = await Command.TryRunAsync(
+            BlockLimit, "env",
+            [.. site.OnHost, "runuser", "-u", TestRun.ServerUser, "--", "bash", "-ec", script]);
         if (Regex.Match(result.Output, @"--token (\S{20,})") is { Success: true } printed)
         {
             _token = printed.Groups[1].Value;

@@ -92,7 +92,7 @@ public sealed partial class TourTests : ProgramTest
 
         // pgBackRest needs a socket in a directory, and ".." is another one on each host. A copy
         // of other tests' database would be taken for a server of this one.
-        bool hasBackups = tour is "backups" or "restore" or "staging";
+        bool hasBackups = tour is "backups" or "restore" or "staging" or "moment";
         if (hasBackups)
         {
             File.Copy(BackupToolTests.Program, $"{shared}/pgbackrest");
