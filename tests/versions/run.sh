@@ -24,7 +24,7 @@ readonly AT_ONCE=2 CLASSES_AT_ONCE=2
 readonly LIMIT_SECONDS=1200
 readonly RESULTS=$PGRAFT_ROOT/artifacts/results
 readonly LAST_LINE='^([0-9]+) passed, ([0-9]+) failed, ([0-9]+) skipped$'
-readonly XUNIT_LINE='Total: ([0-9]+), Errors: ([0-9]+), Failed: ([0-9]+), Skipped: ([0-9]+)'
+readonly XUNIT_LINE='Total: ([0-9]+), Errors: ([0-9]+), Failed: ([0-9]+), Skipped: ([0-9]+), Not Run: ([0-9]+)'
 
 is_core=
 passed=0
@@ -127,7 +127,7 @@ count_results()
             bad=$((bad + BASH_REMATCH[2]))
             left=$((left + BASH_REMATCH[3]))
         elif [[ $line =~ $XUNIT_LINE ]]; then
-            good=$((good + BASH_REMATCH[1] - BASH_REMATCH[3] - BASH_REMATCH[4]))
+            good=$((good + BASH_REMATCH[1] - BASH_REMATCH[3] - BASH_REMATCH[4] - BASH_REMATCH[5]))
             bad=$((bad + BASH_REMATCH[2] + BASH_REMATCH[3]))
             left=$((left + BASH_REMATCH[4]))
         else
