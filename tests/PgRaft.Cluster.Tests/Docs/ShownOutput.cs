@@ -12,7 +12,7 @@ internal static class ShownOutput
 {
     private static readonly (string Pattern, string Mask)[] Masks =
     [
-        (@"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC", "TIME"),
+        (@"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)? UTC", "TIME"),
         (@"\b\d+(\.\d+)? (ms|s|bytes|B|kB|MB|GB|transactions|acknowledged)\b", "AMOUNT"),
         (@"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)? ?[+-][\d:]+", "TIME"),
         (@"\d{8}-\d{6}(?=[FI]\b|F_)", "BACKUP"),
