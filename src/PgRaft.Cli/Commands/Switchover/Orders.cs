@@ -72,11 +72,8 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         output.Confirm("Acknowledged commits may be lost. Continue?", isConfirmed || !acceptsLoss);
         using var first = cluster.OpenForOrder();
         using var standby = first.IsTrue("pg_is_in_recovery()") ? null : TryOpenStandby(first);
-        var session = standby ?? first;
-        return TellPrimary(session.Value(
-            $"CASE WHEN {session.Schema}.pgraft_failover($1::boolean) "
-                + "THEN (SELECT primary_id FROM pgraft.failover) END",
-            acceptsLoss));
+        return TellPrimary(SwitchoverOrder.PrimaryAfter(
+            standby ?? first, "pgraft_failover($1::boolean)", acceptsLoss));
     }
 
     public ExitCode Pause(TimeSpan time)

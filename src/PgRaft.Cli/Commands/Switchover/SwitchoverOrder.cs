@@ -20,16 +20,20 @@ internal sealed class SwitchoverOrder(ClusterAccess cluster, Session session, Ou
 
     private readonly long? _epoch = (long?)session.Value("(SELECT epoch FROM pgraft.failover)");
 
+    /// <summary>Calls a function that changes the primary, and returns the new one's id. Both are
+    /// one statement, because the former primary ends the session after its answer.</summary>
+    public static JsonNode? PrimaryAfter(Session session, string call, object? argument) =>
+        session.Value(
+            $"CASE WHEN {session.Schema}.{call} THEN (SELECT primary_id FROM pgraft.failover) END",
+            argument);
+
     /// <summary>Returns the id of the new primary.</summary>
     /// <param name="target">Null leaves the choice to the leader.</param>
     public JsonNode? Give(int? target)
     {
         try
         {
-            return session.Value(
-                $"CASE WHEN {session.Schema}.pgraft_switchover($1::integer) "
-                    + "THEN (SELECT primary_id FROM pgraft.failover) END",
-                target);
+            return PrimaryAfter(session, "pgraft_switchover($1::integer)", target);
         }
         catch (CommandException e) when (e.SqlState == PostgresErrorCodes.AdminShutdown)
         {
