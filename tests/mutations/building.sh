@@ -51,7 +51,7 @@ EOF
     done
 }
 
-# MSBuild would take most of a guard's time, so it tells once how it calls the compiler for a library.
+# MSBuild tells once how it calls the compiler for a library, so that a guard needs only the compiler.
 note_compiler_call() {
     local -a build=(dotnet build "$work/src/$1" -c Release --no-dependencies "${LENIENT[@]}")
     "${build[@]}" -getProperty:RoslynTargetsPath >"$work/compiler"
