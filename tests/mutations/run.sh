@@ -45,9 +45,11 @@ explicit_of() {
     [[ $1 == *Tests ]] && echo off || echo on
 }
 
-# seconds, library of tests, options of xunit...
+# seconds, library of tests, options of xunit... Ctrl-C does not reach the process group that timeout
+# makes, so the test is told to end with the shell that waits for it.
 run_tests() {
-    timeout --kill-after=10 "$1" dotnet "$2" -noLogo -noColor "${@:3}" </dev/null 2>&1
+    setpriv --pdeathsig TERM timeout --kill-after=10 "$1" dotnet "$2" -noLogo -noColor "${@:3}" </dev/null 2>&1 &
+    wait $!
 }
 
 # report, test: prints the seconds that it took, and fails unless it has run and passed.
