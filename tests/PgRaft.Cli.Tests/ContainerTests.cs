@@ -215,7 +215,8 @@ public sealed class ContainerTests : ProgramTest
         await AwaitLogAsync(third, "this member was removed, and joins again");
         await AwaitSqlAsync(Members, "3", third);
         await AwaitHealthyAsync(_sites);
-        await Poll.UntilAsync("its join has ended", () => Task.FromResult(IsUnlocked(third)));
+        var volume = new Services.Volume(new(third.Data, third.Data));
+        await Poll.UntilAsync("its join has ended", () => Task.FromResult(!volume.IsLocked));
 
         await KillAsync(first, second);
         Array.ForEach([first, second], LoseVolume);
@@ -303,12 +304,6 @@ public sealed class ContainerTests : ProgramTest
                     new Uri($"http://{site.Address}:7080/readiness"))).IsSuccessStatusCode,
                 Patience);
         }
-    }
-
-    private static bool IsUnlocked(Site site)
-    {
-        using var free = Host.FileLock.TryTake($"{site.Home}/{Member.MemberFiles.Lock}");
-        return free is not null;
     }
 
     private static async Task MakePrimaryAsync(Site site)

@@ -15,6 +15,7 @@
 
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
+. "$PGRAFT_ROOT/build/tools.sh"
 
 readonly HERE=$PGRAFT_ROOT/tests/packages
 readonly CACHE=${PGRAFT_PACKAGES_CACHE:-$PGRAFT_ROOT/artifacts/packages}
@@ -23,17 +24,6 @@ unset MAKEFLAGS MAKELEVEL MFLAGS DESTDIR
 
 # The process group of the test that runs.
 running=
-
-install_missing_tools()
-{
-    local -a missing=()
-    command -v mmdebstrap >/dev/null || missing+=(mmdebstrap)
-    command -v ip >/dev/null || missing+=(iproute2)
-    command -v unzip >/dev/null || missing+=(unzip)
-    [ ${#missing[@]} -gt 0 ] || return 0
-    update_lists
-    install_packages "${missing[@]}"
-}
 
 # The lines of a sources.list for this machine's mirrors of Debian.
 mirrors()
@@ -231,7 +221,7 @@ main()
     trap finish EXIT
     # The RPM is installed into an empty directory.
     if [ "$*" != rpm ]; then
-        install_missing_tools
+        ensure_packages mmdebstrap iproute2 unzip
         make_clean_debian
     fi
     for name in "$@"; do
