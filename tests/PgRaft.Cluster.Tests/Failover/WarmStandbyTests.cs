@@ -8,7 +8,8 @@ namespace PgRaft.Cluster.Tests.Failover;
 public sealed class WarmStandbyTests : ServerTest
 {
     // Each table has so many pages. The buffers have room for three tables and the catalogs.
-    private const int Pages = 2000;
+    // From PostgreSQL 16 on, a bulk load extends a table by 64 pages at a time.
+    private const int Pages = 31 * 64;
 
     private static readonly TimeSpan SomeRounds = TimeSpan.FromMinutes(8);
 
