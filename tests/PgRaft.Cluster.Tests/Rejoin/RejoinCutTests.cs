@@ -9,7 +9,8 @@ namespace PgRaft.Cluster.Tests;
 
 public sealed class RejoinCutTests : ServerTest
 {
-    private const string Begun = "making this server a standby";
+    // The worker logs this. A cut can lose the program's lines, which pass through the postmaster.
+    private const string Begun = "this server becomes a standby of node";
 
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
 
