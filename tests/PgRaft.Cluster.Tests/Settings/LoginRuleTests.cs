@@ -107,8 +107,9 @@ public sealed class LoginRuleTests : ServerTest
         string shown = (string)(await command.ExecuteScalarAsync())!;
         Assert.DoesNotContain("hunter2", shown, StringComparison.Ordinal);
         Assert.Contains($"added to pg_hba.conf: {rule}********", shown, StringComparison.Ordinal);
+        string defaults = hasRadius ? "" : " ldapscope=2";
         Assert.Equal(
-            [$"pg_hba.conf|{rule}********|64", "pg_ident.conf|jobs cron app|"],
+            [$"pg_hba.conf|{rule}********{defaults}|64", "pg_ident.conf|jobs cron app|"],
             await server.RowsAsync(
                 "SELECT source, fact, length(secrets) FROM pgraft.get_logins() "
                     + "WHERE fact ~ 'radius|ldap|jobs'"));

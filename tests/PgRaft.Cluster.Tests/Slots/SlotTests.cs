@@ -442,11 +442,12 @@ public sealed class SlotTests : ServerTest
     }
 
     private async Task<(ManagedCluster, TestServer, string Archive)> StartWithArchiveAsync(
-        string rules)
+        string rules, string? level = null)
     {
         string archive = await TestRun.NewDirectoryAsync("archive");
         var (cluster, primary) = await StartAsync(rules, s =>
         {
+            s.Settings["wal_level"] = level ?? s.Settings["wal_level"];
             s.Settings["archive_mode"] = "on";
             s.Settings["archive_command"] = $"'cp %p {archive}/$$ && mv {archive}/$$ {archive}/%f'";
             s.Settings["restore_command"] = $"'cp {archive}/%f %p'";
@@ -456,12 +457,13 @@ public sealed class SlotTests : ServerTest
         return (cluster, primary, archive);
     }
 
-    // The standbys get a row and the archived statements only from the archive.
+    // The standbys get a row and the archived statements only from the archive. With a lower
+    // wal_level, a new slot on PostgreSQL 19 would wait for the frozen senders.
     private async Task<TestServer> PromoteFromArchiveAsync(
         string streamed, params string[] archived)
     {
         var (cluster, primary, archive) =
-            await StartWithArchiveAsync("'async', max_lag => 1000000000");
+            await StartWithArchiveAsync("'async', max_lag => 1000000000", level: "logical");
         await primary.ExecuteAsync(streamed);
         await cluster.FollowedAsync(primary);
         await using var frozen = await FreezeSendersAsync(primary, "[23]");
