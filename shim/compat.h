@@ -401,6 +401,13 @@ InitMaterializedSRF(FunctionCallInfo fcinfo, bits32 flags)
 /* Since 19 a promotion waits until every process has checked for interrupts. */
 #define PGRAFT_PROMOTION_HAS_BARRIER (PG_VERSION_NUM >= 190000)
 
+/* The archiver has this wait event since 15. */
+#if PG_VERSION_NUM >= 150000
+#define PGRAFT_IS_ARCHIVE_COMMAND(event) ((event) == (uint32) WAIT_EVENT_ARCHIVE_COMMAND)
+#else
+#define PGRAFT_IS_ARCHIVE_COMMAND(event) false
+#endif
+
 /* These have other names since 19, and each type of process has its own log_min_messages. */
 #if PG_VERSION_NUM >= 190000
 #define CHECKPOINT_IMMEDIATE CHECKPOINT_FAST

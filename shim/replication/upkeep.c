@@ -30,6 +30,7 @@
 /* How long a query may hold up a change of roles. */
 #define CONFLICT_MS 50
 #define LASTING_CONFLICT_MS 250
+#define LASTING_BARRIER_MS 2000
 
 /* A checkpoint of more WAL than this is hurried only so long after the promotion. */
 #define LARGE_CHECKPOINT_BYTES (64 * 1024 * 1024)
@@ -126,12 +127,28 @@ end_conflicting_queries(void)
 }
 
 /*
- * A session checks for no interrupt but its end while its client does not read, or is silent in the
- * middle of its login.  So one such client would hold up the promotion, and also the replay of the
- * record that switches logical decoding on.
+ * Whether the process may not check for interrupts until something outside the server acts: a client
+ * that does not read or is silent in the middle of its login, the archive, or a program or library that
+ * a query has called.  The last kind looks like any other running query, so it gets more time.
+ */
+static bool
+may_hold_barrier(uint32 process, int64 held_ms)
+{
+	uint32		event = event_of(process);
+
+	if (event == 0 || WAIT_CLASS(event) == PG_WAIT_IO)
+		return process < (uint32) MaxConnections && held_ms >= LASTING_BARRIER_MS;
+	return event == (uint32) WAIT_EVENT_CLIENT_WRITE || PGRAFT_IS_ARCHIVE_COMMAND(event) ||
+		(event == (uint32) WAIT_EVENT_CLIENT_READ && !OidIsValid(ProcGlobal->allProcs[process].roleId));
+}
+
+/*
+ * One such process would hold up the promotion, and also the replay of the record that switches logical
+ * decoding on.  PostgreSQL does not show which it is.  The signal goes to the process group, so that it
+ * ends the programs too.  The postmaster starts another archiver, which offers the same file again.
  */
 static void
-end_stuck_sessions(void)
+end_stuck_processes(void)
 {
 	static int64 since_ms = 0;
 	bool		is_held = false;
@@ -142,14 +159,12 @@ end_stuck_sessions(void)
 	since_ms = !is_held ? 0 : since_ms ?: pgraft_boot_ms();
 	if (!is_held || pgraft_boot_ms() - since_ms < LASTING_CONFLICT_MS)
 		return;
-	for (int i = 0; i < MaxBackends; i++)
+	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
 	{
-		PGPROC	   *proc = &ProcGlobal->allProcs[i];
-		pid_t		pid = proc->pid;
+		pid_t		pid = ProcGlobal->allProcs[i].pid;
 
-		if (pid != 0 && (event_of(i) == (uint32) WAIT_EVENT_CLIENT_WRITE ||
-						 (event_of(i) == (uint32) WAIT_EVENT_CLIENT_READ && !OidIsValid(proc->roleId))))
-			(void) kill(pid, SIGTERM);
+		if (pid != 0 && may_hold_barrier(i, pgraft_boot_ms() - since_ms))
+			(void) kill(-pid, SIGTERM);
 	}
 }
 
@@ -224,7 +239,7 @@ confirm_start(void)
 static Step steps[] = {
 	{.when = ON_STANDBY, .run = pgraft_enforce_role},
 	{.when = ON_STANDBY, .run = end_conflicting_queries},
-	{.when = ON_STANDBY, .run = end_stuck_sessions},
+	{.when = ON_STANDBY, .run = end_stuck_processes},
 	{.when = ON_PRIMARY, .run = release_timeline},
 	{.when = ON_PRIMARY, .run = tend_member_slots},
 	{.when = ON_PRIMARY, .run = pgraft_inherit_wal},

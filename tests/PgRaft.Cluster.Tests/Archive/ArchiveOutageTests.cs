@@ -62,6 +62,31 @@ public sealed class ArchiveOutageTests : ServerTest
         await _archive.WaitForAsync([.. files, "00000002.history", "00000003.history"], Patience);
     }
 
+    // From PostgreSQL 19 on, a promotion waits for the archiver, which a former primary still has.
+    [Fact]
+    [Trait("Category", "release")]
+    [Trait("Category", "versions")]
+    public async Task A_standby_whose_archiver_hangs_is_promoted_and_archives_its_files_later()
+    {
+        var cluster = await ManagedCluster.StartAsync(configure: Configure);
+        Keep(cluster.Servers);
+        var (first, third) = (cluster.Servers[1], cluster.Servers[3]);
+        await File.WriteAllTextAsync(Outage, "", TestContext.Current.CancellationToken);
+        string file = await FillSegmentAsync(first);
+        await Conditions.UntilAsync(third, "pgraft_switchover(2)");
+        await cluster.SettledAsync(Patience);
+        string output = Path.Combine(first.DirectoryBeside, "archive_output");
+        await Poll.UntilAsync("its command has run", () => File.Exists(output));
+        int seen = File.ReadLines(output).Count();
+        await Poll.UntilAsync("the command hangs", () => File.ReadLines(output).Count() > seen);
+
+        await Conditions.UntilAsync(third, "pgraft_switchover(1)");
+
+        Assert.Same(first, await cluster.SettledAsync(Patience));
+        File.Delete(Outage);
+        await _archive.WaitForAsync([file, "00000003.history"], Patience);
+    }
+
     private static async Task<string> FillSegmentAsync(TestServer primary)
     {
         await primary.ExecuteAsync("INSERT INTO probe VALUES (1)");

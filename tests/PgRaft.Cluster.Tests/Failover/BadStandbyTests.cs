@@ -247,6 +247,28 @@ public sealed class BadStandbyTests : ServerTest
     }
 
     [Fact]
+    [Trait("Category", "release")]
+    [Trait("Category", "versions")]
+    public async Task A_query_that_waits_for_a_program_holds_up_no_promotion()
+    {
+        var cluster = await ManagedCluster.StartAsync();
+        Keep(cluster.Servers);
+        var (old, standbys) = (cluster.Servers[1], cluster.Servers.Servers.Skip(1).ToArray());
+        var queries = standbys.Select(s => Command.TryRunPostgresAsync(
+            TestRun.BinDirectory, "psql", "-X", "-d", $"{Standby.ConnectionTo(s)} dbname=postgres",
+            "-c", "COPY (SELECT) TO PROGRAM 'cat >/dev/null; echo the program hangs >&2; "
+                + "tail --pid=$(head -n 1 postmaster.pid) -f /dev/null'")).ToArray();
+        await Task.WhenAll(standbys.Select(s => s.WaitForLogAsync("the program hangs")));
+
+        await old.KillAsync();
+
+        Assert.NotSame(old, await cluster.PrimaryAsync());
+        Assert.Contains(queries, query => !query.IsCompleted);
+        await Task.WhenAll(standbys.Select(s => s.KillAsync()));
+        await Task.WhenAll(queries);
+    }
+
+    [Fact]
     public async Task A_slow_promotion_cancels_no_query_that_is_not_in_its_way()
     {
         var cluster = await ManagedCluster.StartAsync();
