@@ -151,8 +151,11 @@ public sealed class ArchivedWalTests : ServerTest
         string last = await old.ScalarAsync<string>(PresentSegment);
         await standby.StopAsync();
         await next.ExecuteAsync("SELECT pgraft_switchover(2)");
-        await cluster.SettledAsync();
-        await next.ExecuteAsync("INSERT INTO probe VALUES (2)");
+
+        // The former primary may have logged its running transactions meanwhile, as it does every
+        // 15 s. Then it needs a rewind, and does not follow before the third member is back.
+        await Poll.UntilAsync("the successor commits", () => next.ScalarAsync<bool>(
+            "INSERT INTO probe VALUES (2) RETURNING true"));
         await _archive.AddAsync(old, last);
 
         await standby.StartAsync();
