@@ -129,16 +129,18 @@ end_conflicting_queries(void)
 /*
  * Whether the process may not check for interrupts until something outside the server acts: a client
  * that does not read or is silent in the middle of its login, the archive, or a program or library that
- * a query has called.  The last kind looks like any other running query, so it gets more time.
+ * a query has called.  The last two get more time: a command that is ended can leave a part of a file
+ * in the archive, and such a query looks like any other that runs.
  */
 static bool
 may_hold_barrier(uint32 process, int64 held_ms)
 {
 	uint32		event = event_of(process);
+	bool		is_query = process < (uint32) MaxConnections && (event == 0 || WAIT_CLASS(event) == PG_WAIT_IO);
 
-	if (event == 0 || WAIT_CLASS(event) == PG_WAIT_IO)
-		return process < (uint32) MaxConnections && held_ms >= LASTING_BARRIER_MS;
-	return event == (uint32) WAIT_EVENT_CLIENT_WRITE || PGRAFT_IS_ARCHIVE_COMMAND(event) ||
+	if (is_query || PGRAFT_IS_ARCHIVE_COMMAND(event))
+		return held_ms >= LASTING_BARRIER_MS;
+	return event == (uint32) WAIT_EVENT_CLIENT_WRITE ||
 		(event == (uint32) WAIT_EVENT_CLIENT_READ && !OidIsValid(ProcGlobal->allProcs[process].roleId));
 }
 
