@@ -43,14 +43,12 @@ public sealed class KeptSessionTests : ServerTest
                 "the sessions that hold something have ended",
                 () => pids.Take(Holding.Length).All(ServerProcesses.HasEnded));
 
-            List<string> messages = [];
-            foreach (var session in sessions.Skip(Holding.Length))
-            {
-                messages.Add((await Assert.ThrowsAnyAsync<NpgsqlException>(
-                    () => session.ExecuteAsync("SELECT 1"))).Message);
-            }
+            // All are asked at once, because the leader soon gives up a frozen successor.
+            var errors = await Task.WhenAll(sessions.Skip(Holding.Length).Select(session =>
+                Assert.ThrowsAnyAsync<NpgsqlException>(() => session.ExecuteAsync("SELECT 1"))));
 
-            Assert.Contains("because the primary changes", string.Join('\n', messages));
+            Assert.Contains(
+                "because the primary changes", string.Join('\n', errors.Select(e => e.Message)));
             await frozen.ThawAsync();
             await switchover;
             await cluster.FollowedAsync(next);
