@@ -208,8 +208,9 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     {
         if (TestContext.Current.TestState?.Result == TestResult.Failed)
         {
+            string ofCopy = $"{Data}.pgraft-partial/pgraft.backup/recovery.log";
             foreach (string log in
-                ((string[])[$"{root}/log", $"{Home}/server.log"]).Where(File.Exists))
+                ((string[])[$"{root}/log", $"{Home}/server.log", ofCopy]).Where(File.Exists))
             {
                 TestContext.Current.TestOutputHelper?.WriteLine(
                     string.Join('\n', File.ReadLines(log).TakeLast(60).Prepend($"--- {log}")));
