@@ -132,6 +132,7 @@ public sealed class SnapshotSendingTests
             member.Requests.Where(r => r.Type == MessageType.Append).Skip(1),
             heartbeat => Assert.Equal((Covered, 0), (heartbeat.Index, heartbeat.Entries)));
         Assert.Equal(0, member.In(2).MatchIndex);
+        Assert.Contains(2, fixture.Acknowledged);
 
         // Its answers to them still confirm the leader, and not only its refusals.
         int confirmed = fixture.Acknowledged.Count;
