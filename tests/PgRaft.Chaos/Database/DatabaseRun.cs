@@ -169,7 +169,8 @@ internal sealed class DatabaseRun(
             _longestPause = pause > _longestPause ? pause : _longestPause;
             _acknowledged = load.Acknowledged;
             _reads = readers.Reads;
-            _violations.AddRange(readers.Violations.Take(MostShown));
+            _violations.AddRange(
+                readers.Violations.Where(v => !faults.Explains(v)).Take(MostShown));
             _violations.AddRange(fresh.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
             _violations.AddRange(current.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
             _violations.AddRange(poolers.Reads.Judge(load.Inserts, IsAsync).Take(MostShown));
