@@ -82,7 +82,12 @@ public sealed class GreyFaultTests
             long began = Stopwatch.GetTimestamp();
             await Poll.UntilAsync(
                 "the fault has lasted", () => Stopwatch.GetElapsedTime(began) > Watch, Patience);
-            var status = await ProgramSetup.TryRunAsync(primary, "status");
+
+            // Between two outages of all links the status can be healthy (limits.md).
+            var status = await Poll.UntilAsync(
+                "the status", () => ProgramSetup.TryRunAsync(primary, "status"),
+                each => kind != "link-flaps" || Regex.IsMatch(each.Output, CauseOf(kind)),
+                Patience);
             TestContext.Current.TestOutputHelper!.WriteLine($"{kind}: {status.Output}");
             Assert.NotEqual(0, status.Status);
 
