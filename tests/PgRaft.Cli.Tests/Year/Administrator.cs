@@ -163,6 +163,12 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
             return;
         }
 
+        // Another host has left since then. The command gets its next turn when that has joined.
+        if (result.Output.Contains("cannot be spared") && !sites.All(IsSetUp))
+        {
+            return;
+        }
+
         Assert.False(
             (ExitCode)result.Status is ExitCode.Refused or ExitCode.Usage,
             $"The advice \"{command[0]}\" is refused: {result.Output}");
