@@ -72,7 +72,9 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                         extract(epoch FROM failover_after)::float8 AS failover_after_seconds
                     FROM pgraft.failover
                     """);
-                status["members"] = WithHosts(cluster.Members(session), session);
+                var members = cluster.Members(session);
+                WithdrawIfLeaderless(status, members);
+                status["members"] = WithHosts(members, session);
                 PoolerReport.Qualify(status, cluster, session);
                 status["poolers"] = session.HasPoolers
                     ? session.Rows("SELECT * FROM pgraft.poolers ORDER BY address, name")
@@ -98,6 +100,22 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         AddOwnState(status, answers[0].IsInformed, answers[0].IsRemoved);
         status["problems"] = new JsonArray([.. problems.Select(p => JsonValue.Create(p))]);
         return status;
+    }
+
+    // The state is the leader's last word, which can be a second old. The members are asked of the
+    // leader afterwards, so they can show that this word no longer counts.
+    private static void WithdrawIfLeaderless(JsonObject status, MemberRow[] members)
+    {
+        if (SummaryRow.Of(status).TakesWrites != true
+            || members.All(member => member.NoteCode != NoteCodes.NoLeader))
+        {
+            return;
+        }
+
+        (status["state"], status["reason_code"]) = ("unknown", ReasonCodes.NoLeader);
+        status["reason"] = "the leader has just stopped answering this member";
+        (status["takes_writes"], status["primary_id"]) = (null, null);
+        status["survives"] = status["survives_servers"] = status["needed_zones"] = null;
     }
 
     // Adds what only this host's files tell.
