@@ -195,7 +195,7 @@ step_root_volume()
     await 180 prints 200 probe solo /readiness
     await 60 test -s root/invitation/token
     podman exec -e PGPASSWORD='from a file' solo psql -h solo -U postgres -c 'SELECT'
-    [ -z "${OFFICIAL_SCRIPTS:-}" ] || answers 7 podman exec solo psql -At -U postgres shop -c 'TABLE first'
+    answers 7 podman exec solo psql -At -U postgres shop -c 'TABLE first'
     podman rm --force --time 0 solo
 }
 
