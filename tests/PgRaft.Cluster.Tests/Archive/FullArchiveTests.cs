@@ -34,14 +34,16 @@ public sealed class FullArchiveTests : ServerTest
         await StatusAsync(first, "^archive_full");
         one.Free();
 
-        // The former primary keeps its WAL as a standby, and has no room for its successor's.
+        // The former primary keeps its WAL, and has no room for its successor's. It is a standby,
+        // or waits for a rewind if a checkpoint or its background writer wrote after the fork.
         await SwitchOverAsync(cluster, second);
         one.Fill(leaving: 40 << 20);
         await StatusAsync(second, "node 2 takes writes.*the WAL of node 1 is not archived");
         await FillAsync(second);
-        Assert.True(await first.ScalarAsync<bool>(
-            "SELECT pg_last_wal_replay_lsn() - '0/0' < $1 - (64 << 20)",
-            await second.ScalarAsync<long>(Position)));
+        await Conditions.UntilAsync(second, """
+            (SELECT lag_bytes > 64 << 20 OR note ~ 'until its WAL is archived'
+            FROM pgraft.cluster WHERE node_id = 1)
+            """);
         End("fails");
         await Poll.UntilAsync(
             "its room is freed",
