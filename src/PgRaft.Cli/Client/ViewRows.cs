@@ -96,6 +96,9 @@ internal static class ViewRows
         FROM pgraft.cluster ORDER BY node_id
         """).Deserialize(ViewJson.Default.MemberRowArray)!;
 
+    public static bool LackLeader(this MemberRow[] rows) =>
+        rows.Any(row => row.NoteCode == NoteCodes.NoLeader);
+
     public static SummaryRow ReadDatabase(this Session session) =>
         SummaryRow.Of(session.Row("TABLE pgraft.database"));
 

@@ -65,7 +65,7 @@ internal sealed class SiteChange(
     /// <summary>Without a leader the view lacks the read replicas, which would seem to be removed.
     /// </summary>
     public static Dictionary<int, MemberRow> ReadRows(Session session) =>
-        session.ReadMembers() is var rows && rows.Any(row => row.NoteCode == NoteCodes.NoLeader)
+        session.ReadMembers() is var rows && rows.LackLeader()
             ? throw new CommandException(
                 ExitCode.Unavailable, "no leader answers", "See \"pgraft status\".")
             : rows.DistinctBy(row => row.NodeId).ToDictionary(row => row.NodeId);

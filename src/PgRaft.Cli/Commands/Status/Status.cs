@@ -106,8 +106,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
     // leader afterwards, so they can show that this word no longer counts.
     private static void WithdrawIfLeaderless(JsonObject status, MemberRow[] members)
     {
-        if (SummaryRow.Of(status).TakesWrites != true
-            || members.All(member => member.NoteCode != NoteCodes.NoLeader))
+        if (SummaryRow.Of(status).TakesWrites != true || !members.LackLeader())
         {
             return;
         }
