@@ -79,7 +79,8 @@ await_registration()
 }
 
 # Whether the archive has the file already. Without a restore_command that cannot be tested, and is
-# assumed if the archive_command is known to refuse files that exist.
+# assumed if the archive_command is known to refuse files that exist. An earlier history file may be
+# another server's, of another size. A recovery takes all forks from the newest one.
 is_in_archive()
 {
     if [ -z "$restore_command" ]; then
@@ -87,7 +88,8 @@ is_in_archive()
         return
     fi
     rm -f "$fetched"
-    /bin/sh -c "$restore_command" sh && [ -f "$fetched" ] && [ "$(wc -c <"$fetched")" = "$(wc -c <"$wal_path")" ]
+    /bin/sh -c "$restore_command" sh && [ -s "$fetched" ] &&
+        { [ "$wal_name" != "${wal_name%.history}" ] || [ "$(wc -c <"$fetched")" = "$(wc -c <"$wal_path")" ]; }
     found=$?
     rm -f "$fetched"
     return "$found"

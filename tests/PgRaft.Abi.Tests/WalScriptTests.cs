@@ -192,6 +192,17 @@ public sealed class WalScriptTests : IDisposable
     }
 
     [Fact]
+    public void Only_an_inherited_history_file_may_have_another_size_in_the_archive()
+    {
+        Write("pg_wal/file", "longer");
+        Write("member/inherited", $"{Segment}\n{History}\n");
+
+        Assert.Equal(3, Archive("exit 3", Fetch));
+        Assert.Equal(0, Run("archive", History, "pg_wal/file", "exit 3", Fetch, "fetched"));
+        Assert.Equal(3, Run("archive", History, "pg_wal/file", "exit 3", ">fetched", "fetched"));
+    }
+
+    [Fact]
     public void Without_a_restore_command_it_counts_if_the_command_is_known_to_refuse()
     {
         Write("member/database", "{}");

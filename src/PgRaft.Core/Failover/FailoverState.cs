@@ -207,6 +207,11 @@ public sealed record FailoverState
         ZoneOf(one) is { } here && ZoneOf(other) is { } there
         && !here.Equals(there, StringComparison.OrdinalIgnoreCase);
 
+    /// <summary>Whether the archive may have another timeline under this one's number. That
+    /// happens to a server whose promotion came too late to be registered.</summary>
+    public bool HasTakenNumberOf(Timeline timeline) =>
+        timeline.Number <= HighestTimeline && !History.Timelines.Contains(timeline);
+
     /// <summary>The position from which a server's WAL may differ from the cluster's on the same
     /// timeline, because a primary has resumed there since the server was last compared; 0 = there
     /// is none.</summary>

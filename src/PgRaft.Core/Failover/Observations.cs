@@ -88,6 +88,10 @@ public sealed record MemberObservation
     /// </summary>
     public bool IsSlow { get; init; }
 
+    /// <summary>The archive may refuse the last WAL that it has, which a restore would need; see
+    /// <see cref="FailoverState.HasTakenNumberOf"/>.</summary>
+    public bool IsOnTakenNumber { get; init; }
+
     /// <summary>Its WAL continues beyond its report up to here, with an incomplete record; 0 = it
     /// does not. A standby that is still replaying counts such a record in its report, although it
     /// has no more commits than this one.</summary>

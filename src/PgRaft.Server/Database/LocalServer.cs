@@ -174,12 +174,16 @@ internal sealed class LocalServer(
                 .OrderByDescending(m => m.NodeId == order.Primary).Select(m => m.Address!),
         ]);
         order.Next?.WriteNext(dataDirectory);
-        if (_joinedEpoch != order.Epoch)
+        if (_joinedEpoch != order.Epoch && order.Primary == selfId)
         {
-            _joinedEpoch = order.Epoch;
+            logger.TimelineIsTaken();
+        }
+        else if (_joinedEpoch != order.Epoch)
+        {
             logger.DatabaseJoins(order.Primary, order.How.ToString().ToLowerInvariant());
         }
 
+        _joinedEpoch = order.Epoch;
         return database.JoinAsync(order.How, order.Epoch, source);
     }
 

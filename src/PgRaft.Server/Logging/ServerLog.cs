@@ -112,6 +112,11 @@ internal static partial class ServerLog
         + "\"{Directory}\"")]
     public static partial void LoginFileReplaced(this ILogger logger, string directory);
 
+    [LoggerMessage(2076, LogLevel.Warning,
+        "this server restarts to begin a new timeline, because its own is not in the cluster's "
+        + "history and the archive may have that number; make a backup once it is the primary")]
+    public static partial void TimelineIsTaken(this ILogger logger);
+
     [LoggerMessage(2071, LogLevel.Information,
         "this server is the primary, and hands Raft leadership to node {NodeId}")]
     public static partial void LeadsElsewhere(this ILogger logger, int nodeId);

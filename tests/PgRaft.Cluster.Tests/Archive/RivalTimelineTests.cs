@@ -112,6 +112,34 @@ public sealed class RivalTimelineTests : ServerTest
             Patience);
     }
 
+    // Its worker is frozen while it is promoted, so the cluster does not learn of that timeline.
+    [Fact]
+    public async Task An_appointed_server_leaves_a_timeline_whose_number_another_has_archived()
+    {
+        var cluster = await StartAsync();
+        var (first, rival, late) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
+        await first.ExecuteAsync("SELECT pgraft_configure_failover('async')");
+        await cluster.MakeLeaderAsync(rival);
+        int worker = late.WorkerPid;
+        ServerProcesses.Freeze(worker);
+        await late.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await late.WaitForLogAsync("selected new timeline ID: 2");
+        await Conditions.UntilAsync(rival, "pgraft_switchover(2)");
+        await ArchiveSegmentAsync(await cluster.PrimaryAsync());
+        await first.KillAsync();
+        await rival.KillAsync();
+        first.Settings["pgraft.failover_priority"] = "0";
+        await first.TryStartAsync();
+
+        await Command.RunAsync("kill", "-CONT", $"{worker}");
+
+        await late.WaitForLogAsync("restarts to begin a new timeline");
+        Assert.Same(late, await cluster.PrimaryAsync(Patience));
+        Assert.StartsWith("00000003", await ArchiveSegmentAsync(late), StringComparison.Ordinal);
+        await rival.TryStartAsync();
+        await cluster.FollowedAsync(late, Patience);
+    }
+
     // PostgreSQL would aim at that timeline, and refuse to start.
     [Fact]
     public async Task A_standby_starts_with_the_stand_in_of_a_promotion_that_was_cut_short()
@@ -175,6 +203,7 @@ public sealed class RivalTimelineTests : ServerTest
             _archive.Configure(server);
             _archive.RefuseExisting(server);
             server.Settings.Remove("restore_command");
+            server.Settings["log_min_messages"] = "warning";
         });
         Keep(cluster.Servers);
         return cluster;

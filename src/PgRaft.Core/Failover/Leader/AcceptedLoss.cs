@@ -12,6 +12,12 @@ internal sealed record AcceptedLoss(long OrderedMs, string OrderedBy)
     // The leader waits so long for a slow report, because that server's WAL would be lost.
     private const int ReportWaitMs = 5000;
 
+    /// <summary>Whether the last appointment was made so. Nothing else gives a server the only
+    /// quorum before it has been the primary.</summary>
+    public static bool HasAppointed(FailoverState state) =>
+        state.Quorums is [{ Needed: 0 } only] && only.Primary == state.Primary
+        && state.Events.Any(e => e.Number == state.OpenEvent && e.From != state.Primary);
+
     /// <summary>A standby that was up at the time of the order is waited for, because it may have
     /// the most WAL, even if it is slow to report or is still replaying.</summary>
     public LeaderOrder Next(

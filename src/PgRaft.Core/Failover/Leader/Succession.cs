@@ -24,6 +24,7 @@ internal static class Succession
         .OrderByDescending(m => m.IsReady && wouldWrite?.Invoke(m) != false)
         .ThenBy(m => m.IsDelayed)
         .ThenBy(m => state.Mode == SyncMode.Async ? 0 : m.MissingSlots)
+        .ThenBy(m => state.Mode != SyncMode.Async && m.IsOnTakenNumber)
         .ThenBy(m => m.IsSlow)
         .ThenByDescending(m => walOf?.Invoke(m) ?? 0)
         .ThenByDescending(m => m.IsReady)

@@ -44,7 +44,8 @@ internal sealed class ArchiveUse
     }
 
     /// <summary>For the appointed server. It has every acknowledged commit, unless data was lost.
-    /// The only member is promoted after a recovery, and may not know all timelines.</summary>
+    /// The only member is promoted after a recovery, and may not know all timelines. Under a
+    /// number that is taken, the archive has another server's WAL.</summary>
     public bool IsNeededToPromote(in Turn turn, int memberCount)
     {
         bool isGivenUp = turn.NowMs - _replayed.AtMs > PromotionLimitMs;
@@ -57,15 +58,10 @@ internal sealed class ArchiveUse
 
         // The next leader may not know what this one has said.
         _lackingEpoch = turn.Answer.MayLackCommits ? turn.State.Epoch : _lackingEpoch;
-        return !isGivenUp
-            && (_lackingEpoch == turn.State.Epoch || IsLossAccepted(turn.State)
+        return !isGivenUp && !turn.IsOnTakenNumber
+            && (_lackingEpoch == turn.State.Epoch || AcceptedLoss.HasAppointed(turn.State)
                 || memberCount == 1);
     }
-
-    // Only AcceptedLoss gives a server the only quorum before it has been the primary.
-    private static bool IsLossAccepted(FailoverState state) =>
-        state.Quorums is [{ Needed: 0 } only] && only.Primary == state.Primary
-        && state.Events.Any(e => e.Number == state.OpenEvent && e.From != state.Primary);
 
     private static bool IsOutOfReach(int nodeId, UpstreamCheck[]? checks) =>
         checks?.Any(c => c.NodeId == nodeId && c.Reach is Reach.None or Reach.Refused) ?? false;

@@ -147,6 +147,46 @@ internal sealed class Joining(Roles roles, Draining draining)
         return move with { WantsToRejoin = true };
     }
 
+    public Move Restart(in Turn turn, JoinKind how)
+    {
+        var (state, server) = (turn.State, turn.Server);
+        if (server.KeptSessions > 0)
+        {
+            return Busy(null, "it ends its idle sessions");
+        }
+
+        // The new role ends the wait for standbys, which would show clients commits that no standby
+        // has. So the present sessions are ended first. Later sessions stay, because an operator
+        // may read a server that keeps its data.
+        var role = new RoleSettings(state.Epoch);
+        if (turn.IsPrimary && !roles.IsLast(role) && draining.AwaitsSessions(server, turn.NowMs))
+        {
+            return Busy(draining.EndSessions(server));
+        }
+
+        if (roles.Set(role, turn.NowMs) is { } order)
+        {
+            return Busy(order);
+        }
+
+        if (how != JoinKind.Follow && WaitToReplaceData(turn) is { } wait)
+        {
+            return wait;
+        }
+
+        var next = how == JoinKind.Follow ? null : turn.Record with
+        {
+            History = state.History.Timelines,
+            Following = [],
+            RestartedLsn = 0,
+            ComparedEpoch = state.Epoch,
+        };
+        return Busy(new MemberOrder.Restart(how, state.Epoch, state.Primary, next)) with
+        {
+            WantsToRejoin = next is not null,
+        };
+    }
+
     // A rewind fetches the primary's WAL since the fork, and about as much new data.
     private static bool LacksRoom(in Turn turn) => turn.Server.Archive.IsPiledUp
         && Math.Max(0, (long)(turn.Answer.PrimaryEndLsn - turn.Server.EndLsn))
@@ -198,46 +238,6 @@ internal sealed class Joining(Roles roles, Draining draining)
             RestartedLsn = 0,
             ComparedEpoch = turn.State.Epoch,
         });
-    }
-
-    private Move Restart(in Turn turn, JoinKind how)
-    {
-        var (state, server) = (turn.State, turn.Server);
-        if (server.KeptSessions > 0)
-        {
-            return Busy(null, "it ends its idle sessions");
-        }
-
-        // The new role ends the wait for standbys, which would show clients commits that no standby
-        // has. So the present sessions are ended first. Later sessions stay, because an operator
-        // may read a server that keeps its data.
-        var role = new RoleSettings(state.Epoch);
-        if (turn.IsPrimary && !roles.IsLast(role) && draining.AwaitsSessions(server, turn.NowMs))
-        {
-            return Busy(draining.EndSessions(server));
-        }
-
-        if (roles.Set(role, turn.NowMs) is { } order)
-        {
-            return Busy(order);
-        }
-
-        if (how != JoinKind.Follow && WaitToReplaceData(turn) is { } wait)
-        {
-            return wait;
-        }
-
-        var next = how == JoinKind.Follow ? null : turn.Record with
-        {
-            History = state.History.Timelines,
-            Following = [],
-            RestartedLsn = 0,
-            ComparedEpoch = state.Epoch,
-        };
-        return Busy(new MemberOrder.Restart(how, state.Epoch, state.Primary, next)) with
-        {
-            WantsToRejoin = next is not null,
-        };
     }
 
     private Move? WaitToReplaceData(in Turn turn)

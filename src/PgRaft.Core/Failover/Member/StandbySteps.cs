@@ -29,6 +29,10 @@ internal sealed class StandbySteps(int selfId, MemberKind kind, Roles roles, Dra
         _ => _joining.Next(turn, step),
     };
 
+    /// <summary>Restarts an appointed server as a standby, with the data that it has. That ends the
+    /// epoch, and its next promotion begins a timeline with a free number.</summary>
+    public Move Demote(in Turn turn) => _joining.Restart(turn, JoinKind.Follow);
+
     private Move Wait(in Turn turn, UpstreamCheck[]? checks) =>
         turn.State.Phase != EpochPhase.Running ? new Move(MemberPhase.Reported, IsBusy: true)
         : turn.Server.RoleUpstream == turn.State.Primary

@@ -29,6 +29,11 @@ internal readonly record struct Turn(
     /// <summary>Whether it may have WAL that a primary has lost, and written over.</summary>
     public bool HasForeignWal => RestartedLsn != Record.RestartedLsn;
 
+    /// <summary>See <see cref="FailoverState.HasTakenNumberOf"/>. Only a recorded timeline counts:
+    /// one that a standby has just reached through the archive has no known origin.</summary>
+    public bool IsOnTakenNumber =>
+        Record.History.Contains(History.Newest) && State.HasTakenNumberOf(History.Newest);
+
     /// <summary>Returns the order after which no commit is acknowledged and only standbys of this
     /// epoch connect; null if that is so already.</summary>
     public MemberOrder? CloseGate() => Server.Permit.IsClosed && Server.Permit.Epoch == State.Epoch

@@ -8,7 +8,6 @@ namespace PgRaft.Core.Tests.Failover.Simulation;
 internal sealed partial class FakePostgres
 {
     private bool _isArchiveOpen;
-    private Timeline _begunByHand;
 
     public bool WaitsForArchive => _isArchiveOpen && cluster.DoesArchiveHang && !IsReceiving
         && Role == ServerRole.Standby;
@@ -36,10 +35,12 @@ internal sealed partial class FakePostgres
             }
 
             (Wal, _isStandby) = (Wal.On(number), false);
-            _begunByHand = reserved == 0 ? Wal.Timelines[^1] : _begunByHand;
             BeginWriting();
         }
     });
+
+    /// <summary>Replays the archive across a fork, which it never does by itself.</summary>
+    public void RestoreUpTo(ulong lsn) => Wal = cluster.Archive.UpTo(lsn);
 
     // Perhaps WAL of a former primary, and beyond the next timeline's fork.
     private void Restore()
@@ -50,14 +51,12 @@ internal sealed partial class FakePostgres
         }
     }
 
-    // The cluster has no say in the number of a promotion by hand (limits.md).
     private void Archive()
     {
         var newest = Wal.Timelines[^1];
         Invariants.Require(
             cluster.ArchivedTimelines.TryAdd((SystemId, newest.Number), newest)
-                || cluster.ArchivedTimelines[(SystemId, newest.Number)] == newest
-                || newest == _begunByHand,
+                || cluster.ArchivedTimelines[(SystemId, newest.Number)] == newest,
             "a timeline has a number that the archive has already");
         cluster.Archive = _clock.Chance(10) && !cluster.DoesArchiveHang ? Wal : cluster.Archive;
     }
