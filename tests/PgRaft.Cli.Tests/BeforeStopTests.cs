@@ -40,6 +40,8 @@ public sealed class BeforeStopTests : ClientTest
         await SetPriorityOfStandbysAsync(0);
         await Sites[0].ExpectAsync(0, "without a switchover: no standby can take", "before-stop");
         await SetPriorityOfStandbysAsync(1);
+        await AnswerAsNewLeaderAsync("database", """{"state": "unknown", "takes_writes": null}""");
+        await AnswerAsNewLeaderAsync("cluster", """{"role": "unknown"}""");
 
         var primary = await AssertTransactionsGetTheirTimeAsync();
 
@@ -75,6 +77,18 @@ public sealed class BeforeStopTests : ClientTest
         Assert.Matches("switchover +1 ", await Sites[primary].ExpectAsync(0, "", "history"));
         return Sites[primary];
     }
+
+    // A real leader is new for a moment only. This view is so in the first statement that reads it
+    // in each run of before-stop, whose session is known by its timeout.
+    private async Task AnswerAsNewLeaderAsync(string view, string columns) =>
+        await Sites[0].SqlAsync($"""
+            ALTER VIEW pgraft.{view} RENAME TO real_{view};
+            CREATE VIEW pgraft.{view} AS
+            SELECT changed.* FROM pgraft.real_{view} r, json_populate_record(r, (SELECT CASE
+                WHEN current_setting('pgraft.request_timeout') <> '3s' THEN NULL
+                WHEN current_setting('asked.{view}', true) IS NULL
+                    THEN set_config('asked.{view}', '{columns}', false)::json END)) changed
+            """);
 
     private async Task<NpgsqlConnection> BeginAsync(string statement)
     {

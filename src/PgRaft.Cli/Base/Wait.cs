@@ -10,8 +10,10 @@ internal static class Wait
     /// <summary>The members notice within this time that a server has come or gone.</summary>
     public static readonly TimeSpan Settling = TimeSpan.FromSeconds(15);
 
+    /// <summary>The pause between two questions.</summary>
+    public static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(100);
+
     private static readonly TimeSpan RefusalRest = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan TellAfter = TimeSpan.FromSeconds(2);
 
     /// <param name="output">Shows the reason.</param>

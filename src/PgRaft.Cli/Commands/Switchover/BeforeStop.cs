@@ -7,6 +7,7 @@
 // failover.
 // Threading: the work has a thread of its own, which is abandoned at the limit. Failure: none.
 using System.CommandLine;
+using System.Diagnostics;
 using System.Text.Json.Nodes;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Member;
@@ -23,6 +24,9 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
     // The time for everything except the wait for transactions and poolers.
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(40);
     private static readonly TimeSpan StandbyLimit = TimeSpan.FromSeconds(10);
+
+    // An election is over within this time, and its winner has heard all members that are up.
+    private static readonly TimeSpan LeaderLimit = TimeSpan.FromSeconds(3);
 
     // It is null while a switchover has been ordered and not yet answered.
     private bool? _hasSwitched = false;
@@ -92,10 +96,7 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
 
         // Running transactions get time to finish even if no switchover follows.
         using var change = PlannedChange.Begin(cluster, wait, output);
-        var members = Array.FindAll(session.ReadNodes(), node => node.Host is not null);
-        int othersUp = members.Count(node => node.Role != "unknown" && node.NodeId != id);
-        if ((WhyNotPrimary(session, id)
-            ?? WhyNoSwitchover(session.ReadFailover(), members.Length, othersUp)) is { } obstacle)
+        if ((WhyNotPrimary(session, id) ?? WhyNoSwitchover(session, id)) is { } obstacle)
         {
             return obstacle;
         }
@@ -110,9 +111,36 @@ internal sealed class BeforeStop(ClusterAccess cluster, Output output)
     }
 
     private static string? WhyNotPrimary(Session session, int id) =>
-        session.ReadDatabase().WhyNoWrites is { } reason ? $"the database takes no writes: {reason}"
+        ReadOnceKnown(session.ReadDatabase, row => row.TakesWrites is not null).WhyNoWrites
+            is { } reason ? $"the database takes no writes: {reason}"
         : session.ReadFailover().PrimaryId != id ? "it is not the primary"
         : null;
+
+    private static string? WhyNoSwitchover(Session session, int id)
+    {
+        static bool IsHeard(NodeRow node) => node.Role != "unknown";
+        int OthersUp(NodeRow[] nodes) => nodes.Count(node => IsHeard(node) && node.NodeId != id);
+
+        var members = ReadOnceKnown(
+            () => Array.FindAll(session.ReadNodes(), node => node.Host is not null),
+            nodes => nodes.All(IsHeard) || OthersUp(nodes) > nodes.Length / 2);
+        return WhyNoSwitchover(session.ReadFailover(), members.Length, OthersUp(members));
+    }
+
+    // What a new leader does not know yet is no obstacle. Leadership moves after many a switchover,
+    // which is just when the next host is stopped.
+    private static T ReadOnceKnown<T>(Func<T> read, Func<T, bool> isKnown)
+    {
+        var clock = Stopwatch.StartNew();
+        var answer = read();
+        while (!isKnown(answer) && clock.Elapsed < LeaderLimit)
+        {
+            Wait.Pause(Wait.Rest);
+            answer = read();
+        }
+
+        return answer;
+    }
 
     // Waits until the former primary runs as a standby. To become one it replaces its postmaster,
     // and a stop that comes in that moment may find no server to stop.
