@@ -13,9 +13,9 @@ public sealed class TakenTimelineScenarios
     {
         var cluster = StartAndLoseTheRival();
 
-        cluster.UntilItWrites();
+        cluster.Until("it is registered", () => cluster.State is { Primary: 3, IsSteady: true });
 
-        Assert.Equal((3, 3), (cluster.Primary.Id, cluster.Primary.Server.Wal.Timeline));
+        Assert.Equal(3, cluster.State!.History.Newest.Number);
         cluster[2].Start();
         cluster.Settle();
     }
