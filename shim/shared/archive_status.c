@@ -129,8 +129,8 @@ pgraft_judge_archive(int32 *count)
 			.subject = "archive_mode",
 			.severity = "critical",
 			.code = "archive_gap",
-			.text = "this server has dropped WAL that it had not archived, for lack of room or in a rewind or a copy: the archive can have a gap",
-			.advice = psprintf("%s lists the files. If the archive lacks one of them, make a new base backup. Then remove the list.",
+			.text = "this server has dropped WAL that it had not archived, for lack of room, in a rewind or a copy, or because the archive has other WAL under its name: the archive can have a gap",
+			.advice = psprintf("%s lists the files. Make a new base backup, and then remove the list.",
 							   pgraft_marker_path(PGRAFT_MARKER_DROPPED))
 		};
 	if (recoveryRestoreCommand[0] == '\0' && pgraft_has_marker(PGRAFT_MARKER_ARCHIVE_REFUSES))

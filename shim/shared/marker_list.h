@@ -36,7 +36,7 @@ PGRAFT_MARKER(ARCHIVE_CLOSED, DATA_DIR, "archive_closed", "postmaster, worker", 
 PGRAFT_MARKER(PROMOTED, DATA_DIR, "promoted", "worker", "worker, scripts", "from the order to promote until earlier WAL is offered to the archiver")
 PGRAFT_MARKER(UNREGISTERED, DATA_DIR, "unregistered", "worker", "postmaster, worker, scripts", "on a standby, and after its promotion until its first permit")
 PGRAFT_MARKER(INHERITED, DATA_DIR, "inherited", "postmaster, worker", "postmaster, worker, scripts", "from the first change of role on")
-PGRAFT_MARKER(DROPPED, DATA_DIR, "unarchived_dropped", "postmaster, worker", "worker, backends", "from the loss of unarchived WAL until it is removed after a new backup")
+PGRAFT_MARKER(DROPPED, DATA_DIR, "unarchived_dropped", "postmaster, worker, scripts", "worker, backends", "from the loss of unarchived WAL until it is removed after a new backup")
 PGRAFT_MARKER(ARCHIVE_REFUSES, DATA_DIR, "archive_refuses", "scripts", "backends, scripts", "from a promotion until the server is a standby again")
 PGRAFT_MARKER(ARCHIVE_OUTPUT, DATA_DIR, "archive_output", "scripts", "worker, scripts", "once a member has run `archive_command`")
 PGRAFT_MARKER(UNARCHIVED, PGDATA, "pgraft.unarchived", "worker", "postmaster, worker", "during a rewind or a copy")

@@ -78,6 +78,15 @@ await_registration()
     done
 }
 
+# Another server may have used this timeline's number. The archive will never take this segment then,
+# so it is listed as dropped, and archiving continues.
+note_if_different()
+{
+    cmp -s "$fetched" "$wal_path"
+    [ $? = 1 ] && [ "$wal_name" = "${wal_name%.history}" ] || return 0
+    echo "$wal_name" >>"$member/unarchived_dropped" && sync "$member/unarchived_dropped" "$member"
+}
+
 # Whether the archive has the file already. Without a restore_command that cannot be tested, and is
 # assumed if the archive_command is known to refuse files that exist. An earlier history file may be
 # another server's, of another size. A recovery takes all forks from the newest one.
@@ -91,6 +100,7 @@ is_in_archive()
     /bin/sh -c "$restore_command" sh && [ -s "$fetched" ] &&
         { [ "$wal_name" != "${wal_name%.history}" ] || [ "$(wc -c <"$fetched")" = "$(wc -c <"$wal_path")" ]; }
     found=$?
+    [ "$found" != 0 ] || note_if_different || found=1
     rm -f "$fetched"
     return "$found"
 }

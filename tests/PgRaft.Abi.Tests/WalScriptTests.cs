@@ -191,6 +191,22 @@ public sealed class WalScriptTests : IDisposable
         Assert.Equal(143, Archive("kill -TERM $$", Fetch));
     }
 
+    [Theory]
+    [InlineData(Segment, "WAL", "")]
+    [InlineData(Segment, "own", $"{Segment}\n")]
+    [InlineData(History, "own", "")]
+    public void A_segment_that_differs_from_the_archives_is_listed_as_dropped(
+        string name, string content, string listed)
+    {
+        Write("pg_wal/file", content);
+        Write("member/inherited", $"{name}\n");
+        Write("member/unarchived_dropped", "earlier\n");
+
+        Assert.Equal(0, Run("archive", name, "pg_wal/file", "exit 3", Fetch, "fetched"));
+
+        Assert.Equal($"earlier\n{listed}", File.ReadAllText($"{_data}/member/unarchived_dropped"));
+    }
+
     [Fact]
     public void Only_an_inherited_history_file_may_have_another_size_in_the_archive()
     {

@@ -113,6 +113,7 @@ public sealed class RivalTimelineTests : ServerTest
     }
 
     // Its worker is frozen while it is promoted, so the cluster does not learn of that timeline.
+    // Both complete the same segment of it, so the archive cannot take that of the later primary.
     [Fact]
     public async Task An_appointed_server_leaves_a_timeline_whose_number_another_has_archived()
     {
@@ -120,12 +121,19 @@ public sealed class RivalTimelineTests : ServerTest
         var (first, rival, late) = (cluster.Servers[1], cluster.Servers[2], cluster.Servers[3]);
         await first.ExecuteAsync("SELECT pgraft_configure_failover('async')");
         await cluster.MakeLeaderAsync(rival);
+        await late.ExecuteAsync(
+            $"ALTER SYSTEM SET restore_command = 'cp {_archive.Location}/%f %p'");
+        await late.ExecuteAsync("ALTER SYSTEM SET archive_timeout = 1");
+        await late.ExecuteAsync("SELECT pg_reload_conf()");
         int worker = late.WorkerPid;
         ServerProcesses.Freeze(worker);
         await late.ExecuteAsync("SELECT pg_promote(wait => false)");
         await late.WaitForLogAsync("selected new timeline ID: 2");
         await Conditions.UntilAsync(rival, "pgraft_switchover(2)");
-        await ArchiveSegmentAsync(await cluster.PrimaryAsync());
+        string taken = await ArchiveSegmentAsync(await cluster.PrimaryAsync());
+        await Poll.UntilAsync(
+            "it has completed that segment too",
+            () => File.Exists($"{late.DataDirectory}/pg_wal/archive_status/{taken}.ready"));
         await first.KillAsync();
         await rival.KillAsync();
         first.Settings["pgraft.failover_priority"] = "0";
@@ -136,6 +144,8 @@ public sealed class RivalTimelineTests : ServerTest
         await late.WaitForLogAsync("restarts to begin a new timeline");
         Assert.Same(late, await cluster.PrimaryAsync(Patience));
         Assert.StartsWith("00000003", await ArchiveSegmentAsync(late), StringComparison.Ordinal);
+        await Conditions.UntilAsync(
+            late, "(SELECT reason ~ 'node 3 has dropped WAL' FROM pgraft.database)");
         await rival.TryStartAsync();
         await cluster.FollowedAsync(late, Patience);
     }
