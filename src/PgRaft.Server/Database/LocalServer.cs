@@ -69,7 +69,7 @@ internal sealed class LocalServer(
         {
             // They wait for the disk.
             if (order is MemberOrder.Save or MemberOrder.Restart or MemberOrder.RemoveAbandoned
-                or MemberOrder.Promote)
+                or MemberOrder.Promote or MemberOrder.ForgetRestore)
             {
                 await DedicatedThread.SwitchTo();
                 ResumptionsFile.Write(dataDirectory, state, _record);
@@ -187,10 +187,10 @@ internal sealed class LocalServer(
         return database.JoinAsync(order.How, order.Epoch, source);
     }
 
-    // A file that outlives its removal only makes the server catch up again.
+    // The removal is flushed, because a primary begins to commit after it.
     private void ForgetRestore()
     {
-        File.Delete(RestoredPath);
+        DurableFile.Delete(RestoredPath);
         _isRestored = false;
     }
 }

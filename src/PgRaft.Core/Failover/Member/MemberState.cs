@@ -367,9 +367,7 @@ public sealed class MemberState
             GetsWal = _move.Phase == MemberPhase.Following
                 && _standby.Feeding?.GetsWal(server, nowMs) == true,
         };
-        _asked = (
-            nowMs, report.Epoch, report.ReportedEpoch, report is { Note: null, IsRestarted: false },
-            isHeld);
+        _asked = (nowMs, report.Epoch, report.ReportedEpoch, MayCommit(report), isHeld);
         PauseMs = server.IsEnding || (_move.IsBusy && nowMs - _stateSinceMs < BusyLimitMs)
             ? _busyPauseMs
             : IdlePauseMs(state);
@@ -377,6 +375,11 @@ public sealed class MemberState
         _draining.EndTurn();
         return new MemberOrder.Ask(WithEvidence(report, input, nowMs));
     }
+
+    // A primary that restarts while it counts as restored forgets its timeline (RecordChanges), so
+    // that timeline must have no commits by then.
+    private static bool MayCommit(DatabaseReport report) =>
+        report is { Note: null, IsRestarted: false, IsRestored: false };
 
     private DatabaseReport WithEvidence(DatabaseReport report, in MemberInput input, long nowMs)
     {

@@ -7,6 +7,25 @@ namespace PgRaft.Core.Tests.Failover.Simulation;
 
 public sealed class RestartScenarios
 {
+    // The registration can arrive between a report and its answer, which some of the seeds hit.
+    [Fact]
+    public void A_restored_primary_has_no_permit_while_it_counts_as_restored()
+    {
+        for (int seed = 1; seed <= 40; seed++)
+        {
+            var cluster = new SimulatedCluster(seed);
+            cluster[1].Kill();
+            cluster[2].Server.IsRestored = cluster[3].Server.IsRestored = true;
+            cluster.Run(10_000);
+            cluster.FailOverWithLoss();
+
+            cluster.Until(
+                "it has a permit", () => cluster.Primary.Server.Permit.EndMs > 0);
+
+            Assert.False(cluster.Primary.Server.IsRestored);
+        }
+    }
+
     [Theory]
     [InlineData(1, false)]
     [InlineData(0, false)]
