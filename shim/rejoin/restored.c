@@ -6,6 +6,10 @@
  * removes the evidence: it deletes backup_label, and passes the marked WAL (wal_mark.c).  So
  * the marker "restored" in data_dir records the fact until the member has caught up.
  *
+ * A promotion removes its evidence too, standby.signal, and the worker may be down meanwhile.
+ * The marker "pgraft_was_standby" tells such data from a primary's that was put back.  It is
+ * in the data directory, so that it is replaced with the data.
+ *
  * Threading: the postmaster, before recovery.
  *
  * On failure: the server does not start, because the cluster would trust its data.
@@ -56,6 +60,22 @@ was_primary(void)
 		!pgraft_has_marker(PGRAFT_MARKER_RESTORED);
 }
 
+/*
+ * Whether the data has left recovery since it was a standby's, and has had no permit since.
+ * It then has WAL of its own, perhaps on a timeline with the very number and start of one of the
+ * cluster's.  The member can tell them apart only while the server is a primary.  Without a
+ * record it remembers no timeline, and would take a primary for an independent one.
+ */
+static bool
+was_promoted(void)
+{
+	ControlFileData *control = pgraft_read_control(".");
+
+	return pgraft_has_marker(PGRAFT_MARKER_WAS_STANDBY) && pgraft_has_marker(PGRAFT_MARKER_RECORD) &&
+		!pgraft_exists("backup_label") && control != NULL &&
+		control->state != DB_IN_ARCHIVE_RECOVERY && control->state != DB_SHUTDOWNED_IN_RECOVERY;
+}
+
 static bool
 would_start_writing(void)
 {
@@ -64,14 +84,15 @@ would_start_writing(void)
 
 /*
  * Without standby.signal a standby, or old data of any server, would write WAL of its own
- * on the cluster's timeline, and nothing would tell it from the primary's.  Only the
- * server that was the primary itself may start as one.  An administrator's own recovery
- * to a point in time is left alone.
+ * on the cluster's timeline, and nothing would tell it from the primary's.  Only a
+ * server that was the primary itself, or was promoted, may start as one.  An administrator's
+ * own recovery to a point in time is left alone.
  */
 static void
 begin_as_standby(bool is_older)
 {
-	if (!would_start_writing() || !(pgraft_has_role() || is_older) || was_primary())
+	if (!would_start_writing() || !(pgraft_has_role() || is_older) || was_primary() ||
+		(!is_older && was_promoted()))
 		return;
 	if (!pgraft_create_empty("standby.signal"))
 		ereport(FATAL, (errmsg("pgraft: could not create standby.signal: %m")));
@@ -98,6 +119,12 @@ pgraft_check_restored_data(void)
 	if ((is_older || (is_member && is_backup())) && !pgraft_set_marker(PGRAFT_MARKER_RESTORED))
 		ereport(FATAL, (errmsg("pgraft: could not write to pgraft.data_dir: %m")));
 	begin_as_standby(is_older);
+
+	/* A standby starts even if the marker cannot be written, as on a full disk. */
+	if (pgraft_is_recovered())
+		(void) pgraft_remove_marker(PGRAFT_MARKER_WAS_STANDBY);
+	else if (pgraft_manage_replication && pgraft_exists("standby.signal"))
+		(void) pgraft_set_marker(PGRAFT_MARKER_WAS_STANDBY);
 
 	/*
 	 * The mark is removed, because the data may never reach it again, as after an accepted

@@ -133,7 +133,10 @@ set_role(const PgraftOrder *order, PgraftDatabase *seen)
 	else if (!RecoveryInProgress())
 		pgraft_share_leftovers();
 	if (RecoveryInProgress())
+	{
 		(void) pgraft_set_marker(PGRAFT_MARKER_UNREGISTERED);
+		(void) pgraft_set_marker(PGRAFT_MARKER_WAS_STANDBY);
+	}
 	if (order->uses_archive)
 		(void) pgraft_remove_marker(PGRAFT_MARKER_ARCHIVE_CLOSED);
 	else if (RecoveryInProgress() &&

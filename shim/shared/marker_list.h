@@ -14,6 +14,7 @@
 PGRAFT_MARKER(RECORD, DATA_DIR, "database", "core, program", "core, postmaster, worker, scripts", "while the server is a part of a managed database")
 PGRAFT_MARKER(FENCED, DATA_DIR, "fenced", "core", "postmaster", "from when a server is found to be no part of the database until `pgraft_detach()`")
 PGRAFT_MARKER(RESTORED, DATA_DIR, "restored", "postmaster", "core, postmaster", "from a start with restored data until the server has caught up")
+PGRAFT_MARKER(WAS_STANDBY, PGDATA, "pgraft_was_standby", "postmaster, worker", "postmaster", "on a standby, and after its promotion until its first permit")
 PGRAFT_MARKER(WAL_MARK, DATA_DIR, "wal_mark", "worker", "postmaster, worker", "from a member's first WAL until its data is replaced")
 PGRAFT_MARKER(TIMELINES, DATA_DIR, "timelines", "core", "postmaster, worker, WAL receiver, scripts", "once the member knows the cluster's history")
 PGRAFT_MARKER(RESUMPTIONS, DATA_DIR, "resumptions", "core", "backends", "once a restarted primary has continued its timeline")

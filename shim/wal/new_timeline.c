@@ -123,4 +123,5 @@ pgraft_release_timeline(TimeLineID own, bool has_permit)
 	is_released = pgraft_remove_marker(PGRAFT_MARKER_UNREGISTERED);
 	if (is_released && XLogArchivingActive())
 		PgArchWakeup();
+	(void) pgraft_remove_marker(PGRAFT_MARKER_WAS_STANDBY);
 }

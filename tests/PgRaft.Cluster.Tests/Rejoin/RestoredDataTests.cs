@@ -1,5 +1,8 @@
 // PostgreSQL's data of a managed server is replaced by a backup, in the ways in which people do it.
 // None of them may lose a commit, or leave the server out.
+using System.Net;
+using System.Net.Sockets;
+
 using PgRaft.Cluster.Tests.Harness;
 
 namespace PgRaft.Cluster.Tests;
@@ -184,6 +187,65 @@ public sealed class RestoredDataTests : ServerTest
 
         await standby.WaitForLogAsync("pgraft: starting this server as a standby");
         await cluster.FollowedAsync(cluster.Servers[1]);
+    }
+
+    // Its own timeline gets the number and the start of the one that its member remembers.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_snapshot_that_is_promoted_while_its_worker_is_down_is_copied_again()
+    {
+        var cluster = await ManagedAsync();
+        var old = cluster.Servers[1];
+
+        // The failover waits until the standbys have the last checkpoint.
+        await cluster.MakeLeaderAsync(cluster.Servers[2]);
+        await old.ExecuteAsync("SELECT pgraft_maintenance('10 min')");
+        await old.StopAsync();
+        string atFork = await CopyOfAsync(old);
+        await cluster.Servers[2].ExecuteAsync("SELECT pgraft_maintenance()");
+        var primary = await cluster.SettledAsync();
+        await old.TryStartAsync();
+        await cluster.FollowedAsync(primary, ManagedCluster.RejoinDeadline);
+        Assert.False(File.Exists($"{primary.DataDirectory}/pgraft_was_standby"));
+        await primary.ExecuteAsync("INSERT INTO probe SELECT generate_series(1, 1000)");
+        await MarkedAsync(primary, old);
+        await old.StopAsync();
+
+        await PromoteWithoutWorkerAsync(old, () => RestoreAsync(old, atFork));
+        Assert.Equal(ForkOf(primary), ForkOf(old));
+        await old.TryStartAsync();
+
+        await old.WaitForLogAsync(@"\(clone\)");
+        await cluster.FollowedAsync(primary, ManagedCluster.RejoinDeadline);
+        Assert.True(await old.ScalarAsync<bool>("SELECT max(i) = 1000 FROM probe"));
+
+        static string ForkOf(TestServer server) =>
+            File.ReadAllText($"{server.DataDirectory}/pg_wal/00000002.history");
+    }
+
+    // "pgraft recover" removes the files of a read replica, which someone may have promoted.
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task A_promoted_server_without_the_files_of_its_member_starts_as_a_standby()
+    {
+        var server = (await ManagedAsync()).Servers[3];
+        await server.StopAsync();
+        await PromoteWithoutWorkerAsync(server, server.StartAsync);
+        Directory.Delete(server.DirectoryBeside, recursive: true);
+
+        await server.TryStartAsync();
+
+        await server.WaitForLogAsync("pgraft: starting this server as a standby");
+    }
+
+    // The worker cannot start while its port is taken. The server is down afterwards.
+    private static async Task PromoteWithoutWorkerAsync(TestServer server, Func<Task> start)
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, server.RaftPort);
+        listener.Start();
+        await start();
+        Assert.True(await server.ScalarAsync<bool>("SELECT pg_promote()"));
+        await server.KillAsync();
     }
 
     private async Task<ManagedCluster> ManagedAsync()

@@ -138,6 +138,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
 
         Configuration.Remove();
         Files.Delete($"{Server.Data}/pgraft_refuses_pg_rewind");
+        Files.Delete($"{Server.Data}/pgraft_was_standby");
         if (Server.Major is not null)
         {
             KeepLibraries(Progress.Libraries!);

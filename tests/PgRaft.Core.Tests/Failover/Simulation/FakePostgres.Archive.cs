@@ -9,6 +9,9 @@ internal sealed partial class FakePostgres
 {
     private bool _isArchiveOpen;
 
+    /// <summary>Whether it has had no permit since its promotion.</summary>
+    public bool IsNewlyPromoted { get; set; }
+
     public bool WaitsForArchive => _isArchiveOpen && cluster.DoesArchiveHang && !IsReceiving
         && Role == ServerRole.Standby;
 
@@ -34,7 +37,7 @@ internal sealed partial class FakePostgres
                 number++;
             }
 
-            (Wal, _isStandby) = (Wal.On(number), false);
+            (Wal, _isStandby, IsNewlyPromoted) = (Wal.On(number), false, true);
             BeginWriting();
         }
     });

@@ -136,7 +136,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
     {
         (Wal, _isStandby, _role) = snapshot;
         cluster.Archive = !isNoticed && !isArchived && IsBehindArchive ? Wal : cluster.Archive;
-        (OldestLsn, _confirmed) = (0, default);
+        (OldestLsn, _confirmed, IsNewlyPromoted) = (0, default, false);
         (_isStandby, IsRestored) = (_isStandby || isNoticed, IsRestored || isNoticed);
         cluster.Invariants.OnDataDestroyed();
     }
@@ -146,6 +146,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
     {
         (Wal, _isStandby, _role) = data;
         (_rejoin, OldestLsn, _confirmed, IsRestored) = (null, 0, default, false);
+        IsNewlyPromoted = false;
     }
 
     public void Start()
@@ -156,7 +157,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
             return;
         }
 
-        _isStandby |= _role.Epoch != 0 && _role.Upstream != Id;
+        _isStandby |= _role.Epoch != 0 && _role.Upstream != Id && !IsNewlyPromoted;
         if (!_isStandby && node.Record is not null && IsBehindArchive)
         {
             _isStandby = IsRestored = true;

@@ -358,6 +358,7 @@ internal sealed class Node
                 if (permit.EndMs > NowMs)
                 {
                     _cluster.Invariants.OnPermit(this);
+                    Server.IsNewlyPromoted = false;
                 }
 
                 break;
