@@ -30,6 +30,42 @@ public sealed class TurnTests : ProgramTest
         await first.ExpectAsync(0, "The server can stop", "before-stop");
     }
 
+    // A restart ends the sessions of those who wait for it. A reinit that went on then would stop
+    // a server that the restart needs.
+    [Fact]
+    public async Task A_continued_command_keeps_waiting_when_its_session_is_ended()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var (second, _) = (await JoinAsync(invitation), await JoinAsync(invitation));
+        await first.AwaitHealthyAsync();
+        await second.CutAsync("setup.jsonCopying", ["reinit"]);
+
+        // Each attempt begins with a call that has no prefix. The second sees the restart, the
+        // third finds no records, the fourth is refused, and the others lose their session.
+        string attempts = $"{first.Root}/attempts";
+        await first.SqlAsync($"""
+            SET synchronous_commit = remote_apply;
+            ALTER FUNCTION pgraft.get_records RENAME TO real_records;
+            CREATE FUNCTION pgraft.get_records(text = '', boolean = false)
+            RETURNS TABLE (name text, value text, revision bigint, changed_at timestamptz)
+            SECURITY DEFINER LANGUAGE plpgsql AS $$ DECLARE n bigint; BEGIN
+                IF session_user = 'pgraft_replicator'
+                    AND current_setting('pgraft.request_timeout') = '3s' THEN
+                    IF $1 = '' THEN COPY (SELECT) TO PROGRAM 'cat >>{attempts}'; END IF;
+                    n = (pg_stat_file('{attempts}')).size;
+                END IF;
+                IF n = 3 OR (n = 4 AND $2) THEN RAISE object_not_in_prerequisite_state; END IF;
+                IF n IN (1, 5, 6) THEN PERFORM pg_terminate_backend(pg_backend_pid()); END IF;
+                RETURN QUERY SELECT * FROM pgraft.real_records($1, $2);
+            END $$
+            """);
+        string restart = Steps.Holder.OfThisProcess(Commands.OperationTable.Restart, 1).ToJson();
+        await first.SqlAsync($"SELECT pgraft.set_record('operation/a', NULL, '{restart}')");
+
+        await second.ExpectAsync(3, "restart\" on node 1 comes first", "reinit", "--timeout", "8s");
+        Assert.True(new FileInfo(attempts).Length > 2);
+    }
+
     private static async Task AssertQuestionsAsync(Site site, string[] invitation)
     {
         string before = site.Pid + File.ReadAllText($"{site.Home}/setup.json");

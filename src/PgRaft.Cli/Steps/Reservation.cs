@@ -39,15 +39,41 @@ internal sealed class Reservation(Holder holder, LocalServer server, Output outp
 
     /// <summary>Waits for the operations that exclude this one, and returns the one that is still
     /// in the way at the limit. In a cluster that has no records yet, it returns null.</summary>
+    /// <remarks>Some callers take a failure for a lost majority, and go on without waiting. But the
+    /// operation in the way may just have restarted the server that was asked. So once a server has
+    /// answered, this tries for as long as a request waits for a leader. Once it has seen another
+    /// operation, it tries until that one's lease may have ended.</remarks>
     public Holder? Take(TimeSpan limit)
     {
         lock (_lock)
         {
-            _own = _own with { IsRunning = false };
+            Holder? other = null;
+            TimeSpan? giveUp = null;
             for (var clock = Stopwatch.StartNew(); ; Wait.Pause(QueueRest))
             {
-                Holder? other = null;
-                Use(Access(), records => other = FindEarlier(records));
+                try
+                {
+                    using var session = Open(Access());
+                    giveUp ??= clock.Elapsed + TimeSpan.FromSeconds(Session.Brief);
+                    if (RecordsOf(session) is { } records)
+                    {
+                        other = FindEarlier(records);
+                        giveUp = clock.Elapsed + TimeSpan.FromMilliseconds(Holder.LeaseMs);
+                    }
+                    else if (clock.Elapsed >= giveUp)
+                    {
+                        other = null;
+                    }
+                }
+                catch (CommandException e) when (clock.Elapsed < giveUp
+                    && (other is not null || e.Code != ExitCode.Refused))
+                {
+                    if (other is null)
+                    {
+                        continue;
+                    }
+                }
+
                 if (other is null)
                 {
                     _takenMs = Environment.TickCount64;
@@ -108,14 +134,22 @@ internal sealed class Reservation(Holder holder, LocalServer server, Output outp
         }
     }
 
-    private static void Use(ClusterAccess cluster, Action<Records> use)
-    {
-        using var session = cluster is { Contacts: not null, Login: null }
+    private static Session Open(ClusterAccess cluster) =>
+        cluster is { Contacts: not null, Login: null }
             ? throw new CommandException(ExitCode.Unavailable, "this host has no password yet")
             : cluster.Open();
+
+    private static Records? RecordsOf(Session session)
+    {
         session.Seconds = 2 * Session.Brief;
         session.Execute($"SET pgraft.request_timeout = '{Session.Brief}s'");
-        if (session.MayCall("pgraft.set_record") && Records.Of(session) is { } records)
+        return session.MayCall("pgraft.set_record") ? Records.Of(session) : null;
+    }
+
+    private static void Use(ClusterAccess cluster, Action<Records> use)
+    {
+        using var session = Open(cluster);
+        if (RecordsOf(session) is { } records)
         {
             use(records);
         }
@@ -138,6 +172,7 @@ internal sealed class Reservation(Holder holder, LocalServer server, Output outp
     // Frees the reservations of holders that are gone, and takes this one unless it has to wait.
     private Holder? FindEarlier(Records records)
     {
+        _own = _own with { IsRunning = false };
         Write(records);
         var all = records.List(Holder.Prefix, isLinearizable: true);
         long nowMs = all.FirstOrDefault(record => record.Name == _name)?.ChangedMs ?? 0;
