@@ -33,7 +33,12 @@ internal sealed class Administrator(Site[] sites, Action<string> tell)
         CommandResult result;
         do
         {
-            result = await site.TryRunAsync(command, cutting);
+            // The schedule makes backups at its own times, and the hint says to wait for their end.
+            result = await Poll.UntilAsync(
+                $"no backup is in the way of {command[0]}",
+                () => site.TryRunAsync(command, cutting),
+                answer => !answer.Output.Contains("pgraft: a backup or a restore is running"),
+                site.Deadline);
         }
         while (result.Status == Site.Killed && --cuts > 0);
 

@@ -165,12 +165,9 @@ public sealed class YearTests : LivedInTest
         await (hasFailure ? FailAsync(all) : all);
         if (await all is [var alone] && !hasFailure && cuts == 0)
         {
-            // The lived-in cluster has findings, such as its lagging slot, and the schedule makes
-            // backups at its own times.
+            // The lived-in cluster has findings, such as its lagging slot.
             Assert.True(
-                alone.Status == 0 || (first == "check" && alone.Status == (int)ExitCode.Degraded)
-                    || (first.StartsWith("backup", StringComparison.Ordinal)
-                        && alone.Output.Contains("a backup or a restore is running")),
+                alone.Status == 0 || (first == "check" && alone.Status == (int)ExitCode.Degraded),
                 $"An undisturbed command has failed: {alone.Output}");
         }
     }
