@@ -168,6 +168,9 @@ step_the_package_is_installed_on_hosts_that_have_been_running()
     local host
     for host in 1 2 3; do
         host_new "$host"
+
+        # The tables that initdb leaves to autovacuum depend on its speed, and there may be none.
+        sql "$host" 'UPDATE information_schema.sql_features SET comments = comments' -d template1
         install_package "$host"
     done
     create_shop
