@@ -91,6 +91,14 @@ public sealed class PoolerClientTests : PoolerTest
             Expect(0, "CREATE FUNCTION public.one()", await ToolAsync("pg_dump", name, "-s"));
             Assert.Equal("1\non", await SqlAsync("postgres", "SELECT one()", "SHOW row_security"));
         }
+
+        // pg_dump ends within a transaction, so PgBouncer closes its connection in any case.
+        Expect(0, "", await ToolAsync("clusterdb", "postgres"));
+        await Poll.UntilAsync(
+            "the tool's connection is not kept for other clients",
+            () => Sites[0].SqlAsync(
+                "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'clusterdb'"),
+            count => count == "0");
     }
 
     private async Task SettingsStayWithTheirClientAsync()
