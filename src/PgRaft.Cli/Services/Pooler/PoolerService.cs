@@ -284,6 +284,8 @@ internal sealed class PoolerService(LocalServer pooler, PoolerSettings settings)
         _busyMs = isBusy ? Environment.TickCount64 : _busyMs;
         if (Environment.TickCount64 - _busyMs > SettledMs)
         {
+            // Only this mode returns the heap's free pages to the kernel.
+            GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, true, compacting: true);
             MappedFiles.GiveBack();
             _busyMs = null;
         }
