@@ -13,6 +13,7 @@ public sealed class OsUpgradeTests : ProgramTest
 
     private readonly Queue<DocBlock> _steps = new(new DocPage("docs/operate/os-upgrade.md").Blocks);
     private string _system = "";
+    private string _order = "";
 
     [Fact]
     public async Task The_primary_finds_every_row_whenever_the_page_lets_applications_run()
@@ -87,15 +88,13 @@ public sealed class OsUpgradeTests : ProgramTest
     }
 
     private Task<string> UpgradeAsync(Site site) => RequireAsync(
-        site, $"LOCPATH={_system} LD_PRELOAD={_system}/order.so pg_ctl restart -l log");
+        site, $"LOCPATH={_system} LD_PRELOAD={_order} pg_ctl restart -l log");
 
     private async Task<Site[]> StartAsync()
     {
         _system = await TestRun.NewDirectoryAsync("system");
         Directory.CreateSymbolicLink($"{_system}/{Locale}", "/usr/lib/locale/C.utf8");
-        await Command.RunAsync(
-            "gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", $"{_system}/order.so",
-            $"{TestRun.Top}/tests/PgRaft.Cli.Tests/other_order.c");
+        _order = await PreloadedLibrary.CompileAsync("PgRaft.Cli.Tests/other_order.c");
         Site[] sites = [await NewSiteAsync(), await NewSiteAsync(), await NewSiteAsync()];
         var first = sites[0];
         await first.CreateDatabaseAsync(isNew: true);

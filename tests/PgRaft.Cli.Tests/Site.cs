@@ -11,7 +11,8 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
     /// <summary>The superuser's password, on a server that asks for one.</summary>
     public const string Password = "secret of the superuser";
 
-    private static readonly Lazy<Task<string>> Cutter = new(BuildCutterAsync);
+    private static readonly Lazy<Task<string>> Cutter =
+        new(() => PreloadedLibrary.CompileAsync("PgRaft.Cli.Tests/cut.c"));
 
     public static string Program => $"{TestRun.BinDirectory}/pgraft";
 
@@ -235,13 +236,4 @@ internal sealed class Site(string root, ServerPlace place) : IAsyncDisposable
         $"LD_PRELOAD={await Cutter.Value}", $"CUT_AT={name}",
         $"CUT_SEEN={await TestRun.NewDirectoryAsync("seen")}",
     ];
-
-    private static async Task<string> BuildCutterAsync()
-    {
-        string library = $"{await TestRun.NewDirectoryAsync("cut")}/cut.so";
-        await Command.RunAsync(
-            "gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", library,
-            $"{TestRun.Top}/tests/PgRaft.Cli.Tests/cut.c");
-        return library;
-    }
 }

@@ -17,7 +17,8 @@ internal sealed class Preload
     private const int ControlBytes = 40;
     private const int InputOutputError = 5;
 
-    private static readonly Lazy<Task<string>> Library = new(CompileAsync);
+    private static readonly Lazy<Task<string>> Library =
+        new(() => PreloadedLibrary.CompileAsync("PgRaft.Harness/Preload/faults.c"));
 
     private readonly string _control;
 
@@ -130,15 +131,5 @@ internal sealed class Preload
         BinaryPrimitives.WriteInt64LittleEndian(bytes, value);
         using var file = File.OpenHandle(_control, FileMode.Open, FileAccess.Write);
         RandomAccess.Write(file, bytes, offset);
-    }
-
-    private static async Task<string> CompileAsync()
-    {
-        var library = Path.Combine(await TestRun.NewDirectoryAsync("preload"), "faults.so");
-        var source = Path.Combine(
-            TestRun.Top, "tests", "PgRaft.Harness", "Preload", "faults.c");
-        await Command.RunAsync(
-            "gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", library, source, "-ldl");
-        return library;
     }
 }

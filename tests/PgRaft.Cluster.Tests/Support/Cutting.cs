@@ -12,15 +12,14 @@ internal static class Cutting
     public static async Task<string> BinDirectoryAsync(string library, string variables)
     {
         string directory = await TestRun.NewDirectoryAsync("cut");
-        await Command.RunAsync(
-            "gcc", "-Wall", "-Werror", "-shared", "-fPIC", "-o", $"{directory}/cut.so",
-            $"{TestRun.Top}/tests/PgRaft.Cluster.Tests/Support/{library}.c", "-ldl");
+        string compiled =
+            await PreloadedLibrary.CompileAsync($"PgRaft.Cluster.Tests/Support/{library}.c");
         await File.WriteAllTextAsync(
             $"{directory}/pg_ctl",
             $"""
             #!/bin/sh
             export {variables}
-            LD_PRELOAD='{directory}/cut.so' exec '{TestRun.BinDirectory}/pg_ctl' "$@"
+            LD_PRELOAD='{compiled}' exec '{TestRun.BinDirectory}/pg_ctl' "$@"
 
             """);
         await Command.RunAsync("chmod", "a+rx", $"{directory}/pg_ctl");
