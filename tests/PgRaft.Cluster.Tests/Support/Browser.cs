@@ -3,6 +3,7 @@
 //
 // Threading: one test, one command at a time. Failure: Playwright's exceptions, which name the
 // command; an error or a warning in the page's console is a failure when the page is closed.
+using System.Collections;
 using System.Collections.Concurrent;
 using Microsoft.Playwright;
 
@@ -66,11 +67,16 @@ internal sealed class Browser : IAsyncDisposable
     private static async Task<IBrowser> LaunchAsync()
     {
         Assertions.SetDefaultExpectTimeout(ExpectLimitMs);
+        var variables = Environment.GetEnvironmentVariables().Cast<DictionaryEntry>()
+            .ToDictionary(variable => (string)variable.Key, variable => (string)variable.Value!);
+        variables["LD_PRELOAD"] =
+            await PreloadedLibrary.CompileAsync("PgRaft.Cluster.Tests/Support/no_netlink.c");
         var playwright = await Playwright.CreateAsync();
         var browser = await playwright.Chromium.LaunchAsync(new BrowserTypeLaunchOptions
         {
             ExecutablePath = InstalledTool.Find(Program),
             Args = ["--no-sandbox", "--disable-gpu"],
+            Env = variables,
         });
         TestRun.AtEnd(() =>
         {
