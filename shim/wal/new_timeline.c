@@ -15,9 +15,15 @@
  *   timeline's first segment has the same WAL.  The file gets its old name back, because
  *   standbys that are still on an earlier timeline ask for that.
  *
+ * The new history file is also corrected here.  PostgreSQL names the newest timeline that the
+ * standby knew of as the parent, even if it has replayed nothing of it.  That parent is then empty,
+ * or ends before it begins.  Standbys would ask for a file of it that the server lacks, and the
+ * cluster registers no history that runs backwards.  The WAL itself names the true parent.
+ *
  * Threading: the worker's main thread, and the postmaster while it has no children.
  *
- * On failure: a line in the log, and PostgreSQL archives as it would without pgraft.
+ * On failure: a line in the log, and PostgreSQL archives as it would without pgraft.  A history
+ * file that cannot be corrected is an error, and the next pass of upkeep tries again.
  */
 #include "wal/wal.h"
 
@@ -26,6 +32,7 @@
 #include "access/timeline.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
+#include "common/file_perm.h"
 #include "postmaster/pgarch.h"
 #include "storage/fd.h"
 
@@ -69,13 +76,13 @@ pgraft_is_of_unregistered_timeline(const char *name)
  * queue a segment without a status for archiving.
  */
 static void
-take_back_partial(const TimeLineHistoryEntry *parent)
+take_back_partial(TimeLineID ended, XLogRecPtr fork_lsn)
 {
 	char		name[MAXFNAMELEN];
 	char		status[MAXPGPATH];
 	char	   *partial;
 
-	XLogFileName(name, parent->tli, (parent->end - 1) / wal_segment_size, wal_segment_size);
+	XLogFileName(name, ended, (fork_lsn - 1) / wal_segment_size, wal_segment_size);
 	partial = psprintf("%s.partial", name);
 	if (!pgraft_exists(psprintf(XLOGDIR "/%s", partial)))
 		return;
@@ -85,17 +92,64 @@ take_back_partial(const TimeLineHistoryEntry *parent)
 	(void) durable_rename(psprintf(XLOGDIR "/%s", partial), psprintf(XLOGDIR "/%s", name), LOG);
 }
 
+/*
+ * Gives the last line, which has the fork, to the true parent, and drops the lines in between.  The
+ * result is byte for byte what PostgreSQL writes for that parent, because an archive compares files.
+ */
+static void
+correct_parent(TimeLineID own, TimeLineID named, TimeLineID parent)
+{
+	char	   *path = history_path(own);
+	char	   *lines = psprintf("\n%s", pgraft_read_text(path));
+	char	   *of_parent = strstr(lines, psprintf("\n%u\t", parent));
+	char	   *of_named = strstr(lines, psprintf("\n%u\t", named));
+	char	   *text;
+
+	if (of_parent == NULL || of_named == NULL)
+		return;
+	*strchr(of_parent, '\t') = '\0';
+	text = psprintf("%s%s", lines + 1, strchr(of_named, '\t'));
+	if (!pgraft_write_file(path, text, strlen(text), pg_file_create_mode))
+		pgraft_raise_file_error("write file", path);
+	ereport(LOG,
+			(errmsg("pgraft: timeline %u continues timeline %u, because this server has no WAL of timeline %u",
+					own, parent, named)));
+}
+
+/* Only archive.sh holds the history file back until it is corrected. */
+static bool
+has_archive_library(void)
+{
+	const char *library = GetConfigOption("archive_library", true, false);
+
+	return XLogArchivingActive() && library != NULL && library[0] != '\0';
+}
+
 static void
 complete_promotion(TimeLineID own)
 {
 	List	   *history = readTimeLineHistory(own);
-	TimeLineHistoryEntry *parent;
+	TimeLineHistoryEntry *named;
+	TimeLineHistoryEntry *parent = NULL;
+	ListCell   *cell;
 
 	if (list_length(history) < 2)
 		return;
 	(void) pgraft_write_marker(PGRAFT_MARKER_UNREGISTERED, psprintf("%08X", own));
-	parent = lsecond(history);
-	take_back_partial(parent);
+	named = lsecond(history);
+
+	/* The last record may have been read from the file of a timeline that begins after it. */
+	for_each_from(cell, history, 1)
+	{
+		parent = lfirst(cell);
+		take_back_partial(parent->tli, named->end);
+		if (parent->begin < named->end)
+			break;
+	}
+
+	/* An empty timeline does less harm than two different history files under one name. */
+	if (parent != named && (named->begin > named->end || !has_archive_library()))
+		correct_parent(own, named->tli, parent->tli);
 	for (TimeLineID skipped = parent->tli + 1; skipped < own; skipped++)
 	{
 		char	   *real = psprintf("%s.skipped", history_path(skipped));
