@@ -44,6 +44,14 @@ public sealed class ReportInputTests : IDisposable
     public void Any_other_line_is_left_out(string kind, string line) =>
         Assert.Equal("", Read(kind, line));
 
+    [Theory]
+    [InlineData("x LOG:  statement: ALTER ROLE a PASSWORD 'b'", "x LOG: (left out)")]
+    [InlineData("[1] failed: FATAL:  STATEMENT:  row", "[1] failed: FATAL:  STATEMENT: (left out)")]
+    [InlineData("[1] failed: FATAL:  too many clients", "[1] failed: FATAL:  too many clients")]
+    public void A_client_with_a_name_like_an_own_line_gets_no_statement_in(
+        string rest, string kept) =>
+        Assert.Equal($"{Time} LOG: {kept}", Read("log", $"{Prefix}app=LOG:  pgraft: {rest}"));
+
     [Fact]
     public void The_newest_lines_of_a_long_log_fit_the_answer_of_a_task()
     {

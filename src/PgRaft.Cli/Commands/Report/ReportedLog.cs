@@ -86,9 +86,13 @@ internal static partial class ReportedLog
             : (PlainLine(), "\"");
         return form.Match(line) is { Success: true, Groups: [_, var level, var text] }
             && $"{level}: {text.Value.Replace(quote, "\"")}" is var own && Wanted().IsMatch(own)
-                ? $"{Time().Match(line[..level.Index])} {own}".TrimStart()
+                ? $"{Time().Match(line[..level.Index])} {WithoutSecondMessage(own)}".TrimStart()
                 : null;
     }
+
+    // A client's name in the prefix can imitate the start of a line, and the real message follows.
+    private static string WithoutSecondMessage(string line) =>
+        SecondMessage().Replace(line, $": {Redaction.Mark}");
 
     private static IEnumerable<string?> OwnLinesOf(string path, long start, bool isOfService)
     {
@@ -111,6 +115,10 @@ internal static partial class ReportedLog
     [GeneratedRegex(
         @"^(?:(?!:  |#011|]: \[\d+-(?!1])\d+])[^\t]){0,400}?(\p{L}+):  (?:\w{5}: )?pgraft: (.*)")]
     private static partial Regex PlainLine();
+
+    // pgraft quotes the reason for which another server has refused a connection.
+    [GeneratedRegex("(?<!FATAL):  .*")]
+    private static partial Regex SecondMessage();
 
     [GeneratedRegex(""",(\p{L}+),\w{5},"pgraft: ((?:[^"]|"")*)""")]
     private static partial Regex CsvLine();
