@@ -18,6 +18,19 @@ internal sealed partial class Verbs
     // The log is the caller's file, so it is read before root becomes the server's user.
     private ExitCode WriteReport(ParseResult given)
     {
+        if (given.GetValue(Report.Target) == "-")
+        {
+            throw new CommandException(
+                ExitCode.Usage, "the report cannot be written to standard output",
+                "Name a new file with --output.");
+        }
+
+        if (Directory.Exists(given.GetValue(Report.Log)))
+        {
+            throw new CommandException(
+                ExitCode.Usage, "--log names a directory", "Name one log file in it.");
+        }
+
         string? directory = given.GetValue(DataDirectory);
         var service = OwnService.Meant(directory);
         var limit = Duration.Parse(given.GetValue(Report.Limit) ?? Report.UsualLimit);

@@ -35,6 +35,7 @@ public sealed class ReportTests : LivedInTest
             Assert.Contains(build, all[$"{node}/host.json"]);
             Assert.Matches(@"\[2000\] .* pgraft [\d.]+\+", all[$"{node}/log.txt"]);
             Assert.Matches("wal_level .* logical", all[$"{node}/settings.txt"]);
+            Assert.DoesNotContain("\ntransaction_read_only", all[$"{node}/settings.txt"]);
             Assert.Contains("shop.pin = (left out)", all[$"{node}/configuration.txt"]);
         }
 
@@ -59,6 +60,8 @@ public sealed class ReportTests : LivedInTest
         Assert.Contains("in archive recovery", none["node-1/control.txt"]);
         await standby.ExpectAsync(1, "a new file", "report", "--output", $"{standby.Root}/log");
         await standby.ExpectAsync(2, "no line of pgraft", "report", "--log", "/dev/null");
+        await standby.ExpectAsync(2, "names a directory", "report", "--log", standby.Root);
+        await standby.ExpectAsync(2, "standard output", "report", "--output", "-");
     }
 
     private async Task PlantAsync(Site primary)

@@ -55,13 +55,15 @@ internal static class ReportedServer
         }
     }
 
-    // A value need not be valid in the database's encoding, so its other bytes come escaped.
+    // A value need not be valid in the database's encoding, so its other bytes come escaped. What
+    // describes only this session or its transaction is left out.
     private static string SettingsOf(Session session) => TextTable.Of(
         session.Rows("""
             SELECT name, unit, vartype, source, pending_restart,
                 encode(decode(replace(setting, '\', '\\'), 'escape'), 'escape') AS value
             FROM pg_settings
             WHERE source NOT IN ('client', 'session')
+                AND name !~ '^transaction_(deferrable|isolation|read_only)$'
                 AND (source <> 'default' OR pending_restart OR name LIKE 'pgraft.%')
             """),
         ("NAME", s => s["name"]), ("SOURCE", s => s["source"]),
