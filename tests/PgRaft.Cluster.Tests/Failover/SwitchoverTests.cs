@@ -51,8 +51,13 @@ public sealed class SwitchoverTests : ServerTest
         await load.StopAsync();
         Assert.Empty(load.Errors);
         Assert.Same(cluster.Servers[1], await cluster.PrimaryAsync());
-        Assert.Equal(1, await cluster.Servers[1].ScalarAsync<int>(
-            "SELECT timeline FROM pgraft.cluster WHERE role = 'primary'"));
+
+        // The primary may win the election and hand over just now, to a leader without its report.
+        Assert.Equal(1, await Poll.UntilAsync(
+            "the leader knows the primary's timeline",
+            () => cluster.Servers[1].ScalarAsync<int?>(
+                "SELECT timeline FROM pgraft.cluster WHERE role = 'primary'"),
+            timeline => timeline is not null));
     }
 
     [Fact]
