@@ -11,6 +11,7 @@ using PgRaft.Cli.Host;
 using PgRaft.Cli.Member;
 using PgRaft.Core.Failover;
 using ServerListFile = PgRaft.Server.Database.ServerListFile;
+using Stopwatch = System.Diagnostics.Stopwatch;
 
 namespace PgRaft.Cli.Client;
 
@@ -40,9 +41,8 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         FROM pgraft.database d, pgraft.health h
         """;
 
-    private const int ReportLimitMs = 2500;
-
-    private static readonly TimeSpan Rest = TimeSpan.FromMilliseconds(50);
+    // A new leader lists no primary until the primary has reported to it.
+    private static readonly TimeSpan ReportLimit = TimeSpan.FromMilliseconds(2500);
 
     // Why this host was left behind, according to a newer generation and to its own.
     private string? _othersWord;
@@ -165,15 +165,13 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         return session;
     }
 
-    public Session OpenPrimary() => OpenPrimary(Session.Patient);
+    /// <summary>Waits through a failover or an election. A cluster of two voters also has no
+    /// primary after a switchover, if the former one is slow to restart as a standby.</summary>
+    public Session OpenPrimary() => OpenPrimary(Session.Patient, Wait.Settling);
 
-    public Session OpenPrimary(int seconds)
-    {
-        var login = Login ?? throw Journal.NotSetUp();
-        using var any = Open();
-        any.Seconds = seconds;
-        return login.Open(FindPrimary(any), seconds);
-    }
+    /// <summary>Gives up early, for a caller that can do without the primary.</summary>
+    /// <param name="seconds">How long each answer may take.</param>
+    public Session OpenPrimary(int seconds) => OpenPrimary(seconds, ReportLimit);
 
     /// <summary>Returns the rows of pgraft.cluster. A server that does not report is given its last
     /// known address.</summary>
@@ -239,26 +237,43 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         }
     }
 
-    // It tries for a while, because a new leader lists no primary until the primary has reported to
-    // it.
-    private Endpoint FindPrimary(Session any)
+    private Session OpenPrimary(int seconds, TimeSpan limit) =>
+        (Login ?? throw Journal.NotSetUp()).Open(AwaitPrimary(seconds, limit), seconds);
+
+    // Each attempt has a new session, because a primary without a permit ends its sessions. The
+    // wait begins with the first answer, so a cluster that is down is reported at once.
+    private Endpoint AwaitPrimary(int seconds, TimeSpan limit)
     {
-        for (long giveUpMs = Environment.TickCount64 + ReportLimitMs; ; Wait.Pause(Rest))
+        for (Stopwatch? clock = null; ; Wait.Pause(Wait.Rest))
         {
             try
             {
-                var primary = Members(any).FirstOrDefault(m => m.Role == "primary");
-                return primary?.Server
-                    ?? throw new CommandException(
-                        ExitCode.Unavailable, "the cluster has no primary",
-                        "See \"pgraft status\".");
+                using var any = Open();
+                clock ??= Stopwatch.StartNew();
+                any.Seconds = seconds;
+                return FindPrimary(any);
             }
             catch (CommandException e)
-                when (e.Code == ExitCode.Unavailable && Environment.TickCount64 < giveUpMs)
+                when (e.Code == ExitCode.Unavailable && clock?.Elapsed < limit)
             {
-                // The next turn of the loop asks again.
+                if (clock.Elapsed > ReportLimit)
+                {
+                    output.Progress("Waiting", e.Message);
+                }
             }
         }
+    }
+
+    private Endpoint FindPrimary(Session any)
+    {
+        var members = Members(any);
+        return Array.Find(members, m => m.Role == "primary")?.Server
+            ?? throw new CommandException(
+                ExitCode.Unavailable,
+                members.LackLeader()
+                    ? "the primary is unknown, because no leader answers"
+                    : "the cluster has no primary",
+                "See \"pgraft status\".");
     }
 
     // A recovery on a member keeps the read replicas, also one that was down meanwhile.
