@@ -105,18 +105,16 @@ public sealed class ForkSegmentTests : ServerTest
         await behind.StopAsync();
         await first.ExecuteAsync("INSERT INTO probe VALUES (7)");
         await SwitchToUnreachableAsync(cluster, lost);
-        first.Settings["pgraft.failover_priority"] = successor == first ? "100" : "0";
-        await first.ReloadAsync();
+
+        // The history is copied to a server that is down. It would end a running one that read it
+        // before it had its owner.
+        await first.StopAsync();
+        await lost.KillAsync();
         await Command.RunAsync(
             "cp", "-a", $"{lost.DataDirectory}/pg_wal/00000002.history",
             $"{successor.DataDirectory}/pg_wal");
-        await lost.KillAsync();
-        if (successor == first)
-        {
-            // Rarely it has logged a record after the handover, and so cannot aim at that timeline.
-            await first.WaitForLogAsync("new target timeline is 2|new timeline 2 forked off");
-        }
-
+        first.Settings["pgraft.failover_priority"] = successor == first ? "100" : "0";
+        await first.StartAsync();
         await behind.StartAsync();
         await _archive.WaitForAsync([Third], Patience);
         return cluster;
