@@ -41,6 +41,8 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         FROM pgraft.database d, pgraft.health h
         """;
 
+    private const string SeeStatus = "See \"pgraft status\".";
+
     // A new leader lists no primary until the primary has reported to it.
     private static readonly TimeSpan ReportLimit = TimeSpan.FromMilliseconds(2500);
 
@@ -171,7 +173,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
 
     /// <summary>Gives up early, for a caller that can do without the primary.</summary>
     /// <param name="seconds">How long each answer may take.</param>
-    public Session OpenPrimary(int seconds) => OpenPrimary(seconds, ReportLimit);
+    public Session OpenPrimaryOrGiveUp(int seconds) => OpenPrimary(seconds, ReportLimit);
 
     /// <summary>Returns the rows of pgraft.cluster. A server that does not report is given its last
     /// known address.</summary>
@@ -197,6 +199,14 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         ServerList.Split('\n')
             .Where(line => line.StartsWith(ServerListFile.ReplicaMark, StringComparison.Ordinal))
             .Select(line => string.Join(' ', line.Split(' ').Skip(1).Take(2)))));
+
+    private static Endpoint FindPrimary(MemberRow[] members) =>
+        Array.Find(members, m => m.Role == "primary")?.Server ?? throw new CommandException(
+            ExitCode.Unavailable,
+            members.LackLeader()
+                ? "the primary is unknown, because no leader answers"
+                : "the cluster has no primary",
+            SeeStatus);
 
     private static Answer UnlessOlder(Answer answer, GenerationId? own)
     {
@@ -251,7 +261,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
                 using var any = Open();
                 clock ??= Stopwatch.StartNew();
                 any.Seconds = seconds;
-                return FindPrimary(any);
+                return FindPrimary(AskForMembers(any));
             }
             catch (CommandException e)
                 when (e.Code == ExitCode.Unavailable && clock?.Elapsed < limit)
@@ -264,16 +274,20 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         }
     }
 
-    private Endpoint FindPrimary(Session any)
+    // A question changes nothing, so the loss of its session leaves no outcome unknown.
+    private MemberRow[] AskForMembers(Session any)
     {
-        var members = Members(any);
-        return Array.Find(members, m => m.Role == "primary")?.Server
-            ?? throw new CommandException(
+        try
+        {
+            return Members(any);
+        }
+        catch (CommandException e) when (any.IsLost)
+        {
+            throw new CommandException(
                 ExitCode.Unavailable,
-                members.LackLeader()
-                    ? "the primary is unknown, because no leader answers"
-                    : "the cluster has no primary",
-                "See \"pgraft status\".");
+                $"the primary is unknown, because the session on {any.Server} was lost",
+                SeeStatus, e.Detail);
+        }
     }
 
     // A recovery on a member keeps the read replicas, also one that was down meanwhile.

@@ -69,7 +69,7 @@ internal sealed class PlannedChange(Session? primary) : IDisposable
     {
         if (cluster.Login is not null)
         {
-            return cluster.OpenPrimary(seconds);
+            return cluster.OpenPrimaryOrGiveUp(seconds);
         }
 
         var local = cluster.Open();

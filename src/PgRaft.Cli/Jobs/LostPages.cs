@@ -158,7 +158,8 @@ internal sealed class LostPages(LocalServer server, int pageBytes, long segmentP
         try
         {
             using var primary =
-                empty is [] || cluster.Login is null ? null : cluster.OpenPrimary(Session.Brief);
+                empty is [] || cluster.Login is null ? null
+                : cluster.OpenPrimaryOrGiveUp(Session.Brief);
             if (primary is null)
             {
                 return [];

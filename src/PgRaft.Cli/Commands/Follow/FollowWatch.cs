@@ -137,7 +137,7 @@ internal sealed class FollowWatch(FollowPlan plan, ClusterAccess cluster, Output
             string? problem = null;
             try
             {
-                primary ??= cluster.OpenPrimary(Session.Patient);
+                primary ??= cluster.OpenPrimaryOrGiveUp(Session.Patient);
                 last = (
                     Records.Of(primary)?.List(FollowOrder.Prefix) ?? [], primary.ReadNodes(),
                     primary.ReadPoolers());

@@ -70,7 +70,8 @@ internal static class PoolerReport
         try
         {
             using var primary =
-                isGood(rows) || cluster.Login is null ? null : cluster.OpenPrimary(Session.Brief);
+                isGood(rows) || cluster.Login is null ? null
+                : cluster.OpenPrimaryOrGiveUp(Session.Brief);
             for (bool hasTime = true; hasTime && !isGood(rows);)
             {
                 Wait.Pause(Rest);

@@ -183,7 +183,8 @@ internal sealed class WayBack(Journal journal, SetupOptions options, Output outp
             // A server that was removed, or is part of an old majority, has no primary to ask.
             var cluster = Upgraded;
             cluster.Open(isDiagnosis: true).Dispose();
-            using var primary = cluster.IsLeftBehind ? null : cluster.OpenPrimary(Session.Patient);
+            using var primary =
+                cluster.IsLeftBehind ? null : cluster.OpenPrimaryOrGiveUp(Session.Patient);
             return primary is not null;
         }
         catch (CommandException e) when (e.Code == ExitCode.Unavailable)

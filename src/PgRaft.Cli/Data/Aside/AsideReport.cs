@@ -54,7 +54,7 @@ internal static class AsideReport
 
         // A read replica cannot change records through its own server.
         var cluster = new ClusterAccess(server, new(isJson: false));
-        using var primary = cluster.OpenPrimary(Session.Patient);
+        using var primary = cluster.OpenPrimaryOrGiveUp(Session.Patient);
         var records = Records.Of(primary);
         var before = records?.List(Prefix) ?? [];
         string[] present = [.. cluster.Members(primary).Select(m => $"{Prefix}{m.NodeId}")];

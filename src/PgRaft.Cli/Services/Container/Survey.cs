@@ -63,7 +63,7 @@ internal sealed record Survey(Sight Sight, Endpoint Contact, ReplicationLogin? L
             {
                 Contacts = [server],
                 Login = login,
-            }.OpenPrimary(Session.Brief);
+            }.OpenPrimaryOrGiveUp(Session.Brief);
 
             // Only a leader with its majority knows that the list is the present one.
             primary.Value($"{primary.Schema}.pgraft_log_sync_with_leader()");

@@ -90,7 +90,7 @@ internal static class HostLook
 
     private static Listing List(ClusterAccess cluster)
     {
-        using var primary = cluster.OpenPrimary(Session.Brief);
+        using var primary = cluster.OpenPrimaryOrGiveUp(Session.Brief);
 
         // Only a leader with its majority knows that the list is the present one.
         primary.Value($"{primary.Schema}.pgraft_log_sync_with_leader()");
