@@ -205,6 +205,21 @@ public sealed class RestoreTests : LivedInTest
     }
 
     // Here the configuration lies in the data directory, unlike that of the lived-in cluster.
+    // A major upgrade pauses failovers too, so the last state before it may be such a one.
+    [Fact]
+    public async Task A_state_that_was_saved_during_maintenance_is_restored_without_it()
+    {
+        var site = (await StartAsync(1, Archives)).Sites[0];
+        await site.ExpectAsync(0, "is paused until", "pause", "1h");
+        await site.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        var staging = await NewUnusedHostAsync();
+
+        await staging.JsonAsync(RestoreOn(staging, "--separate"));
+
+        await InsertAsync(staging, 2);
+        Assert.Equal("", await staging.SqlAsync("SELECT maintenance_until FROM pgraft.failover"));
+    }
+
     [Fact]
     public async Task A_member_that_has_lost_its_data_directory_is_restored()
     {

@@ -21,6 +21,13 @@ internal sealed class Generation(LocalServer server, TimeSpan stallLimit, Output
     {
         try
         {
+            // During maintenance the leader would wait for the former primary, if that had this id.
+            // The leader itself ends the endless maintenance of a primary without management.
+            local.Execute($"""
+                SELECT {local.Schema}.pgraft_maintenance(NULL::interval) FROM pgraft.failover
+                WHERE maintenance_until < '9999-01-01'::timestamptz
+                """);
+
             // The cluster may have been lost in a failover that had just appointed this server.
             local.Execute($"""
                 SELECT {local.Schema}.pgraft_failover(true) FROM pgraft.failover
