@@ -5,6 +5,7 @@
 # shellcheck disable=SC2034
 readonly NODE_STEPS=(
     every_file_has_a_signed_checksum
+    the_check_refuses_a_changed_or_missing_download
     the_sbom_has_the_locked_packages_and_the_runtime
     apt_finds_the_packages_for_arm64
     dnf_finds_signed_packages
@@ -32,12 +33,30 @@ released_build()
     jq -r .metadata.component.version "$OUTPUT/pgraft.cdx.json"
 }
 
+# label: that block, for a release of Debian that has been built.
+follow_page_for_debian()
+{
+    follow_page "$1" "s/bookworm/${RELEASES%% *}/"
+}
+
 step_every_file_has_a_signed_checksum()
 {
-    follow_page check
+    follow_page_for_debian sources
+    follow_page_for_debian check
     cut -c 67- SHA256SUMS | sort | diff - <(find "$OUTPUT" -type f ! -name 'SHA256SUMS*' -printf '%P\n' | sort)
     (cd "$OUTPUT" && sha256sum --quiet --check SHA256SUMS)
     grep -oP '<td><a href="\K[^"]+' "$OUTPUT/downloads.html" | xargs -I {} curl -fsSI "$RELEASE_URL/{}"
+}
+
+# This file has the key that apt will trust.
+step_the_check_refuses_a_changed_or_missing_download()
+{
+    follow_page_for_debian sources
+    follow_page_for_debian check
+    echo 'Trusted: yes' >>pgraft.sources
+    ! follow_page_for_debian check || fail "The check has passed with a changed file."
+    rm pgraft.sources
+    ! follow_page_for_debian check || fail "The check has passed without the file."
 }
 
 step_the_sbom_has_the_locked_packages_and_the_runtime()
