@@ -37,12 +37,20 @@ public class EventLogTests
                 && others.All(id => Count(cluster, id, Follows) == 1),
             "who leads is told");
 
+        // The nodes start one after another, so the leader may have missed one before.
+        int earlier = cluster.Log(leader).Records.Count;
+        string[] Told(int eventId) =>
+        [
+            .. cluster.Log(leader).Records.Skip(earlier)
+                .Where(r => r.EventId == eventId).Select(r => r.Text),
+        ];
+
         int timeouts = Count(cluster, leader, ElectionTimeout);
         var clock = Stopwatch.StartNew();
         foreach (int id in others)
             await cluster.StopNodeAsync(id);
         await Eventually.TrueAsync(
-            () => Count(cluster, leader, ConnectionFailed) == others.Length, "failures are told");
+            () => Told(ConnectionFailed).Length == others.Length, "failures are told");
         var failed = clock.Elapsed;
         await Eventually.TrueAsync(
             () => Count(cluster, leader, ElectionTimeout) == timeouts + 1, "the timeout is told");
@@ -52,25 +60,24 @@ public class EventLogTests
             ": a majority of the members did not answer",
             Assert.Single(cluster.Log(leader).Records, r => r.EventId == Deposed).Text,
             StringComparison.Ordinal);
-        Assert.All(others, id => Assert.Equal(1, cluster.Log(leader).Records.Count(
-            r => r.EventId == ConnectionFailed
-                && r.Text.Contains($"node {id} ", StringComparison.Ordinal))));
+        Assert.All(others, id => Assert.Single(
+            Told(ConnectionFailed),
+            text => text.Contains($"node {id} ", StringComparison.Ordinal)));
 
         var away = clock.Elapsed - failed;
         foreach (int id in others)
             await cluster.StartNodeAsync(id);
         await cluster.WaitForLeaderAsync();
         await Eventually.TrueAsync(
-            () => Count(cluster, leader, ConnectionRestored) == others.Length,
-            "connections are restored");
+            () => Told(ConnectionRestored).Length == others.Length, "connections are restored");
         Assert.Equal(timeouts + 1, Count(cluster, leader, ElectionTimeout));
 
         // Away from then on at least until they were started, and not since before they stopped.
         Assert.All(
-            cluster.Log(leader).Records.Where(r => r.EventId == ConnectionRestored),
-            r => Assert.InRange(
+            Told(ConnectionRestored),
+            text => Assert.InRange(
                 double.Parse(
-                    Regex.Match(r.Text, "restored after ([0-9.]+) s$").Groups[1].ValueSpan,
+                    Regex.Match(text, "restored after ([0-9.]+) s$").Groups[1].ValueSpan,
                     CultureInfo.InvariantCulture),
                 away.TotalSeconds - Rounding,
                 clock.Elapsed.TotalSeconds + Rounding));
