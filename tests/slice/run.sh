@@ -29,17 +29,29 @@ release_tests()
 }
 
 # The tests of upgrades are left out, because they need a build of the next release.
+release_classes()
+{
+    local project
+    for project in PgRaft.{Core,Consensus,Cluster,Chaos}.Tests; do
+        release_tests "$project" -list classes | grep "^$project\." || return
+    done
+}
+
+# A class may have only tests for another version of PostgreSQL, which it skips.  Then the next one runs too.
 run_release_class()
 {
-    local project class status=0
-    class=$(for project in PgRaft.{Core,Consensus,Cluster,Chaos}.Tests; do
-        release_tests "$project" -list classes | grep "^$project\." || exit
-    done | choose "$1")
-    say "== slice: $class of make test-release"
-    forget_results sliced
-    release_tests "${class%%.Tests.*}.Tests" -class "$class" -result-xml "$RESULTS/sliced.xml" || status=$?
-    count_project sliced "$status"
-    count_of sliced | xargs printf '%d passed, %d failed, %d skipped\n'
+    local classes class number=$1 status=0 passed=0 failed=0 skipped=0 skips
+    classes=$(release_classes)
+    while ((passed + failed == 0 && number < $1 + $(wc -l <<<"$classes"))); do
+        class=$(choose "$number" <<<"$classes")
+        say "== slice: $class of make test-release"
+        forget_results sliced
+        release_tests "${class%%.Tests.*}.Tests" -class "$class" -result-xml "$RESULTS/sliced.xml" || status=$?
+        count_project sliced "$status"
+        read -r passed failed skips < <(count_of sliced)
+        skipped=$((skipped + skips)) number=$((number + 1))
+    done
+    printf '%d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
     return "$status"
 }
 
