@@ -103,6 +103,8 @@ public sealed class RequestStreamTests : IDisposable
         byte[] answer = new byte[29];
         for (int i = 0; i < Answers; i++)
         {
+            // A thread that waits for a busy processor would be woken once for many answers.
+            await Eventually.TrueAsync(() => IsAsleep(thread), "the poller's thread sleeps");
             await stream.WriteAsync(answer, TestContext.Current.CancellationToken);
             await client.ReadExactlyAsync(answer, TestContext.Current.CancellationToken);
         }
@@ -131,6 +133,10 @@ public sealed class RequestStreamTests : IDisposable
             .ConfigureAwait(false);
         return new FileInfo("/proc/thread-self").LinkTarget!;
     }
+
+    private static bool IsAsleep(string thread) => File
+        .ReadLines($"/proc/{thread}/status")
+        .Contains("State:\tS (sleeping)");
 
     private static long WakeUps(string thread) => File
         .ReadLines($"/proc/{thread}/status")
