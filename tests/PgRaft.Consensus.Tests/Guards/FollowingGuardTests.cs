@@ -116,6 +116,10 @@ public sealed class FollowingGuardTests
         await leader.AppendAsync(2, 0, 0, LogFixture.Record(1, 1));
         var request = new FrameWriter();
         new AppendMessage(1, 1, 1, 0, [LogFixture.Record(2, 1)]).Write(request);
+
+        // The log's thread reads the term after it has answered, and would wait behind the gate.
+        await node.Log.Records.OnWriter();
+        await Task.Yield();
         disk.Close();
         var writing = node.Log.ObserveTermAsync(3);
         await disk.SyncWaits.WaitAsync(TestCluster.Limit);

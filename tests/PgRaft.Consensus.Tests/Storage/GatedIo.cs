@@ -1,12 +1,15 @@
 // A real disk whose syncs of files, or what else the test says, wait while a gate is closed, and
 // whose files cannot be opened when the test says so.
-// Threading: any; whoever syncs waits. Failure: the disk's, and the test's.
+// Threading: any; whoever syncs waits. Failure: the disk's, and the test's. A gate that stays closed
+// throws, so that a test which waits for what it holds up fails and does not hang.
 using PgRaft.Consensus.Storage;
 
 namespace PgRaft.Consensus.Tests.Storage;
 
 internal sealed class GatedIo : HookedIo, IDisposable
 {
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(1);
+
     private readonly ManualResetEventSlim _open = new(true);
     private readonly TaskCompletionSource _syncWaits =
         new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -43,7 +46,10 @@ internal sealed class GatedIo : HookedIo, IDisposable
         if (Holds(operation, path) && !_open.IsSet)
         {
             _syncWaits.TrySetResult();
-            _open.Wait();
+            if (!_open.Wait(Limit))
+            {
+                throw new TimeoutException($"the test has not opened the gate for {path}");
+            }
         }
     }
 }
