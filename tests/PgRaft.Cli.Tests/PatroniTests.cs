@@ -19,6 +19,8 @@ public sealed partial class PatroniTests : ProgramTest
     private Site[] _sites = [];
     private string _tools = "";
 
+    private string StoreAddress => $"{_sites[0].Address}:2222";
+
     [Fact]
     [Trait("Category", "timed")]
     public async Task The_servers_are_taken_over_under_load_without_a_copy_and_then_fail_over()
@@ -145,9 +147,23 @@ public sealed partial class PatroniTests : ProgramTest
         await Command.TryRunAsync(
             "sh", "-c", "cp -a \"$0\"/bin/patroni* \"$0\"/lib/python3/dist-packages \"$1\"",
             $"{TestRun.Top}/artifacts/tools/usr", _tools);
+        LaunchStore();
         LaunchPatronis(isNew: true);
         await AwaitPatroniAsync("running|streaming", 3);
         await StartProxyAsync();
+    }
+
+    // The store outlives the Patronis, as etcd does. Their own Raft forgets its term when they all
+    // stop, and a member may then never follow again.
+    private void LaunchStore()
+    {
+        var site = _sites[0];
+        File.WriteAllText($"{site.Root}/store.yml", $"""
+            raft:
+              data_dir: {site.Root}/store
+              self_addr: {StoreAddress}
+            """);
+        Owned.Push(new Daemon(site, [.. AsOwner(site), "patroni_raft_controller", "store.yml"]));
     }
 
     private void LaunchPatronis(bool isNew)
@@ -169,10 +185,7 @@ public sealed partial class PatroniTests : ProgramTest
         scope: shop
         name: db{{NodeOf(site)}}
         restapi: {listen: "{{site.Address}}:8008", connect_address: "{{site.Address}}:8008"}
-        raft:
-          data_dir: {{site.Root}}/store
-          self_addr: {{site.Address}}:2222
-          partner_addrs: [{{string.Join(", ", _sites.Select(s => $"'{s.Address}:2222'"))}}]
+        raft: {partner_addrs: ["{{StoreAddress}}"]}
         tags: {nofailover: {{isNew && site != _sites[0]}} }
         watchdog: {mode: "off"}
         bootstrap:
