@@ -263,8 +263,7 @@ public sealed class MembershipTests
     [Fact]
     public async Task A_leader_that_has_lost_its_majority_changes_nothing()
     {
-        await using var cluster = await TestCluster.FoundAsync(
-            3, electionTimeout: TestCluster.ElectionTimeoutMs);
+        await using var cluster = await TestCluster.FoundAsync(3);
         var (leader, followers) = await cluster.RolesAsync();
         var joiner = cluster.Add(4);
         await joiner.StartAsync(TestCluster.Limit);

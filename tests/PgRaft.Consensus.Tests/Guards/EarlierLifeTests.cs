@@ -55,7 +55,7 @@ public sealed class EarlierLifeTests
     [Fact]
     public async Task A_member_that_was_added_meets_the_others()
     {
-        await using var cluster = new TestCluster();
+        await using var cluster = new TestCluster { ElectionTimeout = TestCluster.LongTimeoutMs };
         cluster.Runtime = cluster.Runtime with { MaxLogEntries = 0 };
         foreach (int nodeId in new[] { 1, 2, 3 })
         {
