@@ -1,7 +1,7 @@
 // A real disk whose syncs of files, or what else the test says, wait while a gate is closed, and
 // whose files cannot be opened when the test says so.
-// Threading: any; whoever syncs waits. Failure: the disk's, and the test's. A gate that stays closed
-// throws, so that a test which waits for what it holds up fails and does not hang.
+// Threading: any; whoever syncs waits. Failure: the disk's, and the test's. A gate that stays
+// closed throws, so that a test which waits for what it holds up fails and does not hang.
 using PgRaft.Consensus.Storage;
 
 namespace PgRaft.Consensus.Tests.Storage;
