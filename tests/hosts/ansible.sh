@@ -257,11 +257,18 @@ step_the_same_run_replaces_the_host_of_the_pooler()
     play_unchanged setup
 }
 
+# The playbook replaces no member that the cluster has heard in the last seconds.
+misses_a_server()
+{
+    [ "$(sql 2 "SELECT count(*) FROM pgraft.cluster WHERE role = 'unknown'")" = 1 ]
+}
+
 step_a_lost_data_directory_and_a_lost_data_disk_are_filled_again()
 {
     local lost
     for lost in "$FIRST_MAJOR/main" "$FIRST_MAJOR"; do
         run 1 "systemctl stop postgresql@$FIRST_MAJOR-main && rm -r /var/lib/postgresql/$lost"
+        await 60 misses_a_server
         play setup '--limit db1,db2'
         require_whole 3
     done
