@@ -13,7 +13,7 @@ internal sealed record Launch(string[] Options, string LogFile, string[] Environ
 {
     public static Launch Of(LocalServer server)
     {
-        string[] words = server.ListOfPostmaster("cmdline", '\0');
+        string[] words = server.IsSingleUser ? [] : server.ListOfPostmaster("cmdline", '\0');
 
         // -D is dropped, because its path may be relative to a directory that is no longer known.
         var options = words.Where((word, i) =>
@@ -28,4 +28,8 @@ internal sealed record Launch(string[] Options, string LogFile, string[] Environ
             (unit ?? server.DebianName) is null ? server.ListOfPostmaster("environ", '\0') : [],
             unit);
     }
+
+    /// <summary>Returns the launch of the postmaster that runs now, or else this one.</summary>
+    public Launch Refresh(LocalServer server) =>
+        server.Postmaster is null || server.IsSingleUser ? this : Of(server);
 }

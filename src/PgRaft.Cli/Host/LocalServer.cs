@@ -10,6 +10,12 @@ internal sealed record LocalServer(string Data, string Config)
 {
     public const string RaftName = "raft";
 
+    public const string LockName = "postmaster.pid";
+
+    /// <summary>The postmaster's lock file has this copy while a rewind runs a single-user server,
+    /// which replaces the original (TaskRunner.cs).</summary>
+    public const string SpareLockName = $"{LockName}.new";
+
     /// <summary>A name such as 15/main, or null if Debian's tools do not know the server.</summary>
     public string? DebianName { get; init; }
 
@@ -32,9 +38,15 @@ internal sealed record LocalServer(string Data, string Config)
         int.TryParse(Files.Read($"{Data}/PG_VERSION"), out int major) ? major : null;
 
     /// <summary>The postmaster's process id, or null if the server does not run. The id in the lock
-    /// file is checked, because another process may have it after a reboot.</summary>
-    public int? Postmaster =>
-        int.TryParse(LockFile[0], out int pid) && WorksInData(Math.Abs(pid)) ? Math.Abs(pid) : null;
+    /// file is checked, because another process may have it after a reboot. A single-user server
+    /// that runs alone counts as the postmaster.</summary>
+    public int? Postmaster => HolderOf(LockFile) is { } pid ? Math.Abs(pid) : null;
+
+    /// <summary>Whether a single-user server has the lock file, alone or for a rewind.</summary>
+    public bool HasSingleUser => HolderOf(ReadLock(LockName)) < 0;
+
+    /// <summary>Whether such a server runs without a postmaster.</summary>
+    public bool IsSingleUser => HolderOf(LockFile) < 0;
 
     /// <summary>Where the running server takes local connections.</summary>
     public Endpoint? Socket => LockFile is [_, _, _, var port, var directory, var address, ..]
@@ -48,7 +60,11 @@ internal sealed record LocalServer(string Data, string Config)
 
     public bool IsStopping => Postmaster is not null && LockFile.Contains("stopping");
 
-    private string[] LockFile => Files.Read($"{Data}/postmaster.pid").Split('\n');
+    // The original is read again last, because the copy may have just been renamed to it.
+    private string[] LockFile =>
+        ReadLock(LockName) is var own && HolderOf(own) > 0 ? own
+        : ReadLock(SpareLockName) is var spare && HolderOf(spare) > 0 ? spare
+        : ReadLock(LockName);
 
     /// <summary>Returns the target of a link in the postmaster's /proc directory, or null if it is
     /// unknown.</summary>
@@ -71,6 +87,12 @@ internal sealed record LocalServer(string Data, string Config)
             return null;
         }
     }
+
+    private string[] ReadLock(string name) => Files.Read($"{Data}/{name}").Split('\n');
+
+    // A single-user server writes its process id with a minus sign.
+    private int? HolderOf(string[] lockFile) =>
+        int.TryParse(lockFile[0], out int pid) && WorksInData(Math.Abs(pid)) ? pid : null;
 
     private bool WorksInData(int pid) => Directory.Exists($"/proc/{pid}/cwd/.")
         ? Libc.RealPath($"/proc/{pid}/cwd") == Data

@@ -10,6 +10,7 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
     // In effect there is no limit, because a checkpoint or a recovery can take any time.
     private const string Patience = "--timeout=86400";
     private const int AppearanceMs = 3000;
+    private const int FastShutdown = 2;
     private const int LogBytes = 8192;
     private const int LogLines = 8;
 
@@ -53,6 +54,11 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
             throw new CommandException(
                 ExitCode.Refused, "the server is process 1, and would take its container with it",
                 "Use \"pgraft init --no-restart\", or run this before the server starts.");
+        }
+
+        if (server is { HasSingleUser: true, IsSingleUser: false, Postmaster: { } rewinding })
+        {
+            StopBySignal(rewinding);
         }
 
         // A server that was killed must not come back in the middle of the caller's work.
@@ -120,6 +126,18 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
         ? known
         : Systemd.Servers().FirstOrDefault(s => s.Data == server.Data).Unit
             ?? Systemd.UnitOfDebian(server);
+
+    // pg_ctl sends no signal while the single-user server of a rewind has the lock file.
+    private static void StopBySignal(int postmaster)
+    {
+        using var watcher = StopWatcher.Begin(postmaster);
+        string? started = Processes.StartOf(postmaster);
+        Libc.Check(Libc.kill(postmaster, FastShutdown), "signal", "the server");
+        while (started is not null && Processes.StartOf(postmaster) == started)
+        {
+            Wait.Pause(Wait.Rest);
+        }
+    }
 
     private static void Check(string action, ProgramResult result)
     {

@@ -39,9 +39,7 @@ internal sealed partial class StopUnit(
 
         var membership = Journal.Read(server)?.Membership;
         var installation = Installation.Find(server, major);
-        var launch = server.Postmaster is null && membership is not null
-            ? membership.Launch
-            : Launch.Of(server);
+        var launch = membership?.Launch.Refresh(server) ?? Launch.Of(server);
 
         // The unit's name is checked, because root uses it, and it may come from a journal that the
         // owner can write.

@@ -69,7 +69,7 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
 
     private Journal Begin(LocalMember moved)
     {
-        Membership.Launch = Server.Postmaster is null ? Membership.Launch : Launch.Of(Server);
+        Membership.Launch = Membership.Launch.Refresh(Server);
         Control.RequireRights();
         Output.Confirm("This restarts the server. Continue?", Options.IsConfirmed);
         RequireSpared();

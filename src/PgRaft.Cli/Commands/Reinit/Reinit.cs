@@ -84,7 +84,7 @@ internal sealed class Reinit(Journal journal, SetupOptions options, Output outpu
         var (server, membership, _) = earlier;
         var installation = Installation.Find(server, membership.Major);
         bool isRunning = server.Postmaster is not null;
-        membership.Launch = isRunning ? Launch.Of(server) : membership.Launch;
+        membership.Launch = membership.Launch.Refresh(server);
         new ServerControl(server, installation, membership.Launch).RequireRights();
 
         var cluster = new ClusterAccess(server, output);

@@ -63,7 +63,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
     private static Journal Begin(Journal done, SetupOptions options, Output output)
     {
         var (server, member) = (done.Server, done.Membership.Member);
-        var launch = server.Postmaster is null ? done.Membership.Launch : Launch.Of(server);
+        var launch = done.Membership.Launch.Refresh(server);
         new ServerControl(server, Installation.Find(server, done.Membership.Major), launch)
             .RequireRights();
         var cluster = new ClusterAccess(server, output) { MayBeLeftBehind = true };

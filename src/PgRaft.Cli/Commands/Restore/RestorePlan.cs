@@ -251,7 +251,7 @@ internal sealed class RestorePlan(
                 "Restore on another host, or run \"pgraft remove --here\" first.");
         }
 
-        membership.Launch = server.Postmaster is null ? membership.Launch : Launch.Of(server);
+        membership.Launch = membership.Launch.Refresh(server);
         return membership;
     }
 

@@ -189,7 +189,7 @@ internal sealed partial class Follower(Journal journal, SetupOptions options, Ou
 
         RequireLeftBehind(server, membership, output);
         var sides = Sides.Plan(server, membership, cluster.Major);
-        membership.Launch = server.Postmaster is null ? membership.Launch : Launch.Of(server);
+        membership.Launch = membership.Launch.Refresh(server);
         new ServerControl(server, sides.Old.Installation, membership.Launch).RequireRights();
         sides.Debian?.TellPlan(output);
         bool links = FetchDifference(upgraded, membership.Member) is not null;

@@ -13,8 +13,8 @@ namespace PgRaft.Cli.Data;
 
 internal sealed class TaskRunner(string binDirectory, TaskProgress progress) : IToolRunner
 {
-    private const string LockFile = "postmaster.pid";
-    private const string SpareLockFile = $"{LockFile}.new";
+    private const string LockFile = LocalServer.LockName;
+    private const string SpareLockFile = LocalServer.SpareLockName;
     private const int SignalKill = 9;
     private const int SignalPipe = 13;
     private const int SignalTerminate = 15;

@@ -35,7 +35,7 @@ internal sealed class Volume(LocalServer server)
     /// with each container, so PostgreSQL could take any process for that server.</summary>
     public static void RemoveStaleLocks(LocalServer server)
     {
-        if (server.Postmaster is not null || !Files.Exists($"{server.Data}/postmaster.pid"))
+        if (server.Postmaster is not null)
         {
             return;
         }
@@ -45,7 +45,13 @@ internal sealed class Volume(LocalServer server)
             Files.Delete($"{socket.Host}/.s.PGSQL.{socket.Port}.lock");
         }
 
-        Files.Delete($"{server.Data}/postmaster.pid");
+        foreach (string name in (string[])[LocalServer.SpareLockName, LocalServer.LockName])
+        {
+            if (Files.Exists($"{server.Data}/{name}"))
+            {
+                Files.Delete($"{server.Data}/{name}");
+            }
+        }
     }
 
     /// <summary>Makes the directories ready for the server. Root gives them to the server's user,
