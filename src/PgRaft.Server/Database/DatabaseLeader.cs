@@ -49,6 +49,9 @@ internal sealed class DatabaseLeader(
     /// <summary>The build that this node runs, which each of its reports names.</summary>
     public string? Build { get; init; }
 
+    /// <summary>Whether "pgraft.manage_replication" is on for this node.</summary>
+    public Func<bool> IsSwitchedOn { get; init; } = () => false;
+
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -58,8 +61,13 @@ internal sealed class DatabaseLeader(
     }
 
     /// <summary>The state, if there is one.</summary>
-    public FailoverState RequireManaged() =>
-        State ?? throw (IsReplica ? Unanswered() : Unmanaged());
+    public FailoverState RequireManaged()
+    {
+        // The log is looked at before the state, because it may be applied between the two.
+        bool mayBeInLog = State is null && IsSwitchedOn()
+            && node.Status is var log && log.AppliedIndex < log.LastIndex;
+        return State ?? throw (IsReplica ? Unanswered() : mayBeInLog ? Unapplied() : Unmanaged());
+    }
 
     /// <summary>The same for a request that only a member can bring to the leader.</summary>
     public void RequireManagedMember()
@@ -274,6 +282,11 @@ internal sealed class DatabaseLeader(
         StatusCode.WrongState, "no leader has answered this read replica yet", null,
         "It needs \"pgraft.manage_replication\", and pgraft_add_replica() on a member. Its log "
             + "has the reason.");
+
+    private static PgraftException Unapplied() => new(
+        StatusCode.WrongState, "this member does not know the state of the database yet",
+        "After a start, a member applies its log only when a leader has confirmed it.",
+        "Try again, or ask another member. If this lasts, see pgraft.health.");
 
     private PgraftException Unmanaged() => new(
         StatusCode.WrongState,

@@ -211,6 +211,7 @@ internal sealed class NodeHost : IAsyncDisposable
             _options.Node.IsReplica ? new ReplicaLink(node.AskMemberAsync, _options.Node) : null)
         {
             Build = _options.Build,
+            IsSwitchedOn = () => _latest.Database.IsManaged,
         };
         var dispatcher = CreateDispatcher(node, _watch, _heavy, _databaseLeader);
         node.ForwardHandler = dispatcher.ExecuteForwardedAsync;
