@@ -31,6 +31,13 @@ internal sealed partial class Verbs
                 ExitCode.Usage, "--log names a directory", "Name one log file in it.");
         }
 
+        if (given.GetValue(Report.Log) is [_, ..] wanted and not "-" && !Files.Exists(wanted))
+        {
+            throw new CommandException(
+                ExitCode.Failed, $"the log \"{wanted}\" does not exist",
+                "Correct the path, or leave --log out: pgraft then looks for the log itself.");
+        }
+
         string? directory = given.GetValue(DataDirectory);
         var service = OwnService.Meant(directory);
         var limit = Duration.Parse(given.GetValue(Report.Limit) ?? Report.UsualLimit);

@@ -44,6 +44,7 @@ public sealed class RecoverTests : ProgramTest
         await Poll.UntilAsync(
             "its worker runs", () => second.TrySqlAsync("SELECT worker, quorum FROM pgraft.health"),
             answer => answer == "RUNNING|f");
+        Assert.DoesNotContain("not managed", await second.TrySqlAsync("TABLE pgraft.database"));
         await second.ExpectAsync(0, "has joined", second.Join(again));
         await Poll.UntilAsync(
             "it writes", () => third.TrySqlAsync("INSERT INTO t VALUES (4)"), error => error == "");
@@ -113,7 +114,7 @@ public sealed class RecoverTests : ProgramTest
         // Another standby fails before the cluster has heard of the new address.
         await second.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.22"]);
         await third.CrashAsync();
-        await first.AwaitAsync(4, "No majority answers", "status");
+        await first.AwaitAsync(4, "No majority answers. This host may only be cut off", "status");
         await second.ExpectAsync(0, "Node 2 is at", "move", "--address", second.Address);
         await third.PgCtlAsync("start");
         await first.AwaitAsync(0, "Node 1 is the primary", "switchover", "--to", "1");

@@ -88,6 +88,7 @@ public sealed class ReportInputTests : IDisposable
 
     [Theory]
     [InlineData("Work_Mem = '64MB' # hunter2\r", "work_mem = 64MB")]
+    [InlineData("wal_keep_size = '+1024MB'", "wal_keep_size = +1024MB")]
     [InlineData("pgraft.zone = 'A'", "pgraft.zone = A")]
     [InlineData("archive_command = 'send hunter2'", "archive_command = (left out)")]
     [InlineData("shop.pin = 1234", "shop.pin = (left out)")]

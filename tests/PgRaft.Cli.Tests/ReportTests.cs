@@ -61,6 +61,7 @@ public sealed class ReportTests : LivedInTest
         await standby.ExpectAsync(1, "a new file", "report", "--output", $"{standby.Root}/log");
         await standby.ExpectAsync(2, "no line of pgraft", "report", "--log", "/dev/null");
         await standby.ExpectAsync(2, "names a directory", "report", "--log", standby.Root);
+        await standby.ExpectAsync(1, "leave --log out", "report", "--log", $"{standby.Root}/none");
         await standby.ExpectAsync(2, "standard output", "report", "--output", "-");
     }
 

@@ -45,6 +45,6 @@ internal static partial class ReportedSettings
     private static bool MayBeText(string name, string value) =>
         name.Split('.') is not ([_] or ["pgraft", _]) || !NumberOrSwitch().IsMatch(value);
 
-    [GeneratedRegex("^(on|off|true|false|-?[0-9.]{1,10} ?([kMGT]?B|[mu]?s|min|h|d)?)$")]
+    [GeneratedRegex("^(on|off|true|false|[-+]?[0-9.]{1,10} ?([kMGT]?B|[mu]?s|min|h|d)?)$")]
     private static partial Regex NumberOrSwitch();
 }

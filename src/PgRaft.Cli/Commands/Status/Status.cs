@@ -223,7 +223,8 @@ internal sealed class Status(ClusterAccess cluster, Output output)
         {
             lines.Add(status["living_primary"] is { } evidence
                 ? $"\nNo majority answers here, but {evidence}. Check this host's network."
-                : "\nNo majority answers. If it will not return, run \"pgraft recover\".");
+                : "\nNo majority answers. This host may only be cut off, so look from another one "
+                    + "first.\nIf the majority will not return, run \"pgraft recover\".");
         }
 
         if ((bool?)status["is_outside"] == true && status["site_change"] is null)
