@@ -23,6 +23,10 @@ internal sealed class CommandException(
     /// <summary>It is null unless the error comes from a server.</summary>
     public string? SqlState { get; private init; }
 
+    /// <summary>Whether a login has failed for a cause that stays, such as a missing
+    /// password.</summary>
+    public bool IsLasting { get; init; }
+
     public static CommandException From(Exception error) => error switch
     {
         CommandException known => known,

@@ -29,6 +29,9 @@ internal sealed record Answer(Session? Session, JsonObject? Database, string? Pr
     /// <summary>Whether the server knows that it is no longer a member.</summary>
     public bool IsRemoved { get; init; }
 
+    /// <summary>Whether the server has not answered for a reason that may pass.</summary>
+    public bool IsUnavailable { get; init; }
+
     public bool IsInformed =>
         !IsOfReplica && Database is not null && SummaryRow.Of(Database).State != "unknown";
 }
@@ -49,6 +52,9 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     // Why this host was left behind, according to a newer generation and to its own.
     private string? _othersWord;
     private string? _ownWord;
+
+    // What this host's server has answered last.
+    private Answer? _local;
 
     /// <summary>The servers to ask instead of the local one, on a host that is not a member
     /// yet.</summary>
@@ -101,7 +107,7 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     /// open.</summary>
     public List<Answer> Ask()
     {
-        List<Answer> answers = Contacts is null ? [AskLocal()] : [];
+        List<Answer> answers = Contacts is null ? [_local = AskLocal()] : [];
         List<Task<Answer>> pending = answers is [{ IsInformed: true }] || Login is null ? [] :
         [
             .. (Contacts ?? [.. SavedServers().Values]).Select(member => Task.Factory.StartNew(
@@ -159,12 +165,45 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     }
 
     /// <summary>Opens a session for a call that changes the cluster.</summary>
-    public Session OpenForOrder()
+    public Session OpenForOrder() => ForOrder(Open());
+
+    /// <param name="action">What only a superuser may do, as the refusal words it.</param>
+    public Session OpenForOrderAsSuperuser(string action) => ForOrder(OpenAsSuperuser(
+        $"only a superuser may {action}",
+        "Run this on a member's host whose server is up and hears the leader, or set PGUSER."));
+
+    /// <summary>Other servers admit this host only as the members' role. So this waits while its
+    /// own server starts or looks for the leader, as it does after a switchover.</summary>
+    public Session OpenAsSuperuser(string refusal, string hint)
     {
-        var session = Open();
-        session.Execute("SET pgraft.request_timeout = '30s'");
-        session.ShowWarnings(output);
-        return session;
+        for (var clock = Stopwatch.StartNew(); ; Wait.Pause(Wait.Rest))
+        {
+            var session = Open();
+            if (HostLogin.IsSuperuser(session))
+            {
+                return session;
+            }
+
+            session.Dispose();
+            var (reason, mayPass) = _local switch
+            {
+                { Problem: { } problem } => (
+                    problem,
+                    _local.IsUnavailable && server is { Postmaster: not null, IsStopping: false }),
+                { IsOfReplica: true } => ("this server is a read replica", false),
+                { IsInformed: false, IsRemoved: false } => ("this server hears no leader", true),
+                _ => (null, false),
+            };
+            if (!mayPass || clock.Elapsed > Wait.Settling)
+            {
+                throw new CommandException(ExitCode.Refused, refusal, hint, reason);
+            }
+
+            if (clock.Elapsed > ReportLimit)
+            {
+                output.Progress("Waiting", reason!);
+            }
+        }
     }
 
     /// <summary>Waits through a failover or an election. A cluster of two voters also has no
@@ -243,8 +282,20 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
                 ? "the database postgres lacks the extension pgraft, or its version is before 1.2; "
                     + "\"pgraft init\" on the primary repairs a cluster, or begins a new one"
                 : e.Message.Replace($"{name}: ", "") + (e.Detail is null ? "" : $": {e.Detail}");
-            return new(null, null, $"{name}: {problem}");
+            return new(null, null, $"{name}: {problem}")
+            {
+                // A worker that has just started refuses until it has applied its log.
+                IsUnavailable = !e.IsLasting
+                    && e.Code is ExitCode.Unavailable or ExitCode.Unfinished or ExitCode.Refused,
+            };
         }
+    }
+
+    private Session ForOrder(Session session)
+    {
+        session.Execute("SET pgraft.request_timeout = '30s'");
+        session.ShowWarnings(output);
+        return session;
     }
 
     private Session OpenPrimary(int seconds, TimeSpan limit) =>

@@ -32,6 +32,9 @@ internal sealed class Session : IDisposable
 
     private bool _isNotified;
 
+    // Npgsql closes the connection after some errors of a statement, such as a missing file.
+    private string? _closingError;
+
     /// <summary>A session that only passes statements on (KnownAnswers.cs).</summary>
     public Session(Endpoint server, Func<string, object?[], string?> forward, Lazy<Session> real) =>
         (Server, _forward, _real, _source, _connection) = (server, forward, real, null!, null!);
@@ -66,7 +69,10 @@ internal sealed class Session : IDisposable
         {
             _source.Dispose();
             throw e is PostgresException ? CommandException.From(e) : new CommandException(
-                ExitCode.Unavailable, $"{server}: {e.GetBaseException().Message}");
+                ExitCode.Unavailable, $"{server}: {e.GetBaseException().Message}")
+            {
+                IsLasting = e is NpgsqlException { IsTransient: false },
+            };
         }
     }
 
@@ -250,11 +256,13 @@ internal sealed class Session : IDisposable
         }
         catch (NpgsqlException e)
         {
+            _closingError = IsLost ? (e as PostgresException)?.MessageText : null;
             throw CommandException.From(e, Server);
         }
         catch (InvalidOperationException)
         {
-            throw new CommandException(ExitCode.Failed, $"the connection to {Server} was lost");
+            string fate = _closingError is null ? "was lost" : $"has ended: {_closingError}";
+            throw new CommandException(ExitCode.Failed, $"the connection to {Server} {fate}");
         }
     }
 

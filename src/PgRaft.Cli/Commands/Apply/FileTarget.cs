@@ -87,19 +87,7 @@ internal sealed class FileTarget(LocalServer server, Output output, bool isConfi
         }
     }
 
-    private Session Open()
-    {
-        var session = Cluster.OpenForOrder();
-        if (HostLogin.IsSuperuser(session))
-        {
-            return session;
-        }
-
-        session.Dispose();
-        throw new CommandException(
-            ExitCode.Refused, "only a superuser may compare the cluster with a file",
-            "Run this on a member's host whose server is up and hears the leader, or set PGUSER.");
-    }
+    private Session Open() => Cluster.OpenForOrderAsSuperuser("compare the cluster with a file");
 
     private RealState ReadOnce()
     {

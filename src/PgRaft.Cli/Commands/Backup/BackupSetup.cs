@@ -88,20 +88,11 @@ internal sealed class BackupSetup(LocalServer server, Output output, string? ove
     }
 
     /// <summary>Opens the session in which the cluster's settings can be changed.</summary>
-    public static Session OpenMember(ClusterAccess cluster, Session primary)
-    {
-        var session = cluster.Open();
-        if (HostLogin.IsSuperuser(session))
-        {
-            return session;
-        }
-
-        session.Dispose();
-        throw new CommandException(
-            ExitCode.Refused, "this needs a superuser's login on a member that runs",
+    public static Session OpenMember(ClusterAccess cluster, Session primary) =>
+        cluster.OpenAsSuperuser(
+            "this needs a superuser's login on a member that runs",
             $"Run it on such a host, as on {primary.Server.Host}. If the superuser needs a "
                 + "password, give it in PGPASSWORD.");
-    }
 
     // This reads reset_val, because PostgreSQL shows archive_command as "(disabled)" while
     // archive_mode is off.

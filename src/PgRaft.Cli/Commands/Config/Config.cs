@@ -44,14 +44,9 @@ internal sealed class Config(ClusterAccess cluster, Output output)
             settings[name.Trim().ToLowerInvariant()] = value;
         }
 
-        using var session = cluster.OpenForOrder();
-        if (settings.Count > 0 && !HostLogin.IsSuperuser(session))
-        {
-            throw new CommandException(
-                ExitCode.Refused, "only a superuser may change the cluster's settings",
-                "Run this on a host whose server is up and hears the leader, or set PGUSER.");
-        }
-
+        using var session = settings.Count > 0
+            ? cluster.OpenForOrderAsSuperuser("change the cluster's settings")
+            : cluster.OpenForOrder();
         foreach (var (name, value) in settings.ToArray())
         {
             if (value is null && !session.IsTrue("$1 IN (SELECT name FROM pgraft.config)", name))

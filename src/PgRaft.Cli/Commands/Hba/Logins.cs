@@ -84,16 +84,8 @@ internal sealed class Logins(ClusterAccess cluster, Output output)
 
     private ExitCode Change(string action, string? hba, string? ident, int? before = null)
     {
-        using var session = cluster.OpenForOrder();
+        using var session = cluster.OpenForOrderAsSuperuser("change the cluster's login rules");
         RequireFunctions(session);
-        if (!HostLogin.IsSuperuser(session))
-        {
-            throw new CommandException(
-                ExitCode.Refused, "only a superuser may change the cluster's login rules",
-                "Run this on a member's host whose server is up and hears the leader, or set "
-                    + "PGUSER.");
-        }
-
         bool hasChanged = Send(session, action, hba, ident, before);
         output.Step(hasChanged ? "Changed" : "Unchanged", "the cluster's login rules");
         string rules = action == "load" || (action == "add" && ident is null) ? $"{hba}" : "";

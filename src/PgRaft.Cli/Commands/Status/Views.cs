@@ -2,6 +2,7 @@
 // Threading: one caller; silent servers are asked at the same time. Failure: CommandException; a
 // server that cannot be checked is a finding.
 using System.Text.Json.Nodes;
+using Npgsql;
 using PgRaft.Cli.Client;
 using PgRaft.Cli.Data;
 using PgRaft.Cli.Jobs;
@@ -266,10 +267,16 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                 FindingRow.Of(
                     id, "unknown", "server", $"it was not checked: {activity?.Text ?? e.Message}",
                     activity is null
-                        ? "Start its server, or run \"pgraft check\" on its host. If that is lost "
-                            + $"permanently, run \"pgraft remove {id}\", and have another join."
+                        ? RemedyForUnchecked(id, e)
                         : "Let the server run until that is done. A restart begins a copy again."),
             ];
         }
     }
+
+    private static string RemedyForUnchecked(int id, CommandException error) =>
+        error.SqlState == PostgresErrorCodes.UndefinedFile
+            && error.Message.Contains("$libdir/pgraft", StringComparison.Ordinal)
+            ? "pgraft's package is missing on its host. Install it before that server restarts."
+            : "Start its server, or run \"pgraft check\" on its host. If that is lost "
+                + $"permanently, run \"pgraft remove {id}\", and have another join.";
 }
