@@ -70,9 +70,30 @@ await_healthy()
     await 180 are_all_ready
 }
 
+pod_ids()
+{
+    kubectl get pods "$@" --no-headers -o custom-columns=:.metadata.uid
+}
+
+are_pods_gone()
+{
+    local present
+    present=$(pod_ids) && ! grep -qxF "$1" <<<"$present"
+}
+
+# seconds of grace, or -1 for the pods' own; pods, or none for all.  kubectl waits by name, so it can
+# wait without end for the pod that has just taken the place of a deleted one.
+remove_pods()
+{
+    local ids pods=("${@:2}")
+    ids=$(pod_ids "${pods[@]}")
+    kubectl delete pod "${pods[@]:---all}" --grace-period="$1" --wait=false
+    await 300 are_pods_gone "$ids"
+}
+
 delete_pods()
 {
-    kubectl delete pod "$@"
+    remove_pods "$@"
     await_healthy 3
 }
 
@@ -143,7 +164,7 @@ step_eviction()
 
 step_deleted_primary()
 {
-    under_load none "the primary's pod is deleted" delete_pods "$(primary_pod)"
+    under_load none "the primary's pod is deleted" delete_pods -1 "$(primary_pod)"
 }
 
 kill_container()
@@ -212,7 +233,7 @@ step_silent_name_server()
 
 step_all_pods_deleted()
 {
-    under_load some 'all pods are deleted at once' delete_pods --all --grace-period=1
+    under_load some 'all pods are deleted at once' delete_pods 1
 }
 
 # A claim goes only with its pod.  Several pods get no time, because they would stop in turn.
@@ -222,7 +243,7 @@ lose_volumes()
     for number in "$@"; do
         kubectl delete pvc "data-$SET-$number" --wait=false
     done
-    kubectl delete pod "${@/#/$SET-}" --grace-period=$(($# > 1 ? 1 : -1))
+    remove_pods $(($# > 1 ? 1 : -1)) "${@/#/$SET-}"
 }
 
 replace_volume()
@@ -335,7 +356,7 @@ step_witness_and_replica()
     upgrade --set members=2
     await_healthy 4
     kubectl delete pvc "data-$SET-witness-0" "data-$SET-replica-0" --wait=false
-    kubectl delete pod "$SET-witness-0" "$SET-replica-0"
+    remove_pods -1 "$SET-witness-0" "$SET-replica-0"
     await_healthy 4
     upgrade --set members=3
     await_healthy 5
