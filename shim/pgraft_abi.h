@@ -24,7 +24,7 @@
 
 #include "pgraft_protocol.h"
 
-#define PGRAFT_ABI_VERSION			27u
+#define PGRAFT_ABI_VERSION			28u
 
 #define PGRAFT_ERROR_TEXT_BYTES		512
 #define PGRAFT_LOG_TEXT_BYTES		1024
@@ -402,6 +402,8 @@ typedef struct PgraftDatabase
 								 * misses the primary, 2 its clients fail, 3 it serves */
 	int64_t		undrained_poolers;	/* poolers that may have readers here */
 	int64_t		kept_sessions;	/* a part of sessions, counted after them */
+	int64_t		lacks_whole_record; /* 0 or 1: a standby gets no more WAL, and has
+									 * received no whole record after replayed_lsn */
 } PgraftDatabase;
 
 /*

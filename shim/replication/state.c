@@ -97,6 +97,7 @@ look_at_standby(PgraftDatabase *seen)
 	TimeLineID	received_on = 0;
 	XLogRecPtr	received;
 	bool		has_all;
+	bool		is_at_end;
 
 	/*
 	 * The receiver's state is read before its position, so that if it has ended, the position
@@ -114,7 +115,10 @@ look_at_standby(PgraftDatabase *seen)
 	 * A startup process that hangs, or has not been scheduled yet, still shows its last wait
 	 * event.
 	 */
-	has_all = has_all && !pgraft_has_whole_record(seen->replayed_lsn, received, received_on, replayed_on);
+	is_at_end = (has_all || !seen->is_receiving) &&
+		!pgraft_has_whole_record(seen->replayed_lsn, received, received_on, replayed_on);
+	has_all = has_all && is_at_end;
+	seen->lacks_whole_record = is_at_end && !seen->is_receiving;
 
 	/* A new copy has replayed no commit yet. */
 	if (received > seen->replayed_lsn && GetLatestXTime() != 0)

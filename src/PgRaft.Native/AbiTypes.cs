@@ -7,7 +7,7 @@ namespace PgRaft.Native;
 
 internal static class Abi
 {
-    public const uint Version = 27;
+    public const uint Version = 28;
     public const int ErrorTextBytes = 512;
     public const int LogTextBytes = 1024;
     public const int LogCategoryBytes = 64;
@@ -172,6 +172,7 @@ internal unsafe struct PgraftDatabase
     public long PoolerWord;
     public long UndrainedPoolers;
     public long KeptSessions;
+    public long LacksWholeRecord;
 }
 
 [StructLayout(LayoutKind.Sequential)]

@@ -225,6 +225,7 @@ internal sealed unsafe partial class DatabasePort(ulong* permit, WakeEvent wake)
             IsTorn = seen->IsTorn != 0,
             IsIncomplete = seen->IsIncomplete != 0,
             ReceivedLsn = seen->ReceivedLsn,
+            LacksWholeRecord = seen->LacksWholeRecord != 0,
             NeededLsn = seen->NeededLsn,
             ConfirmedLsn = seen->ConfirmedLsn,
             NeededTimeline = seen->NeededTimeline,

@@ -340,6 +340,7 @@ print_database(void)
 	FIELD(PgraftDatabase, pooler_word);
 	FIELD(PgraftDatabase, undrained_poolers);
 	FIELD(PgraftDatabase, kept_sessions);
+	FIELD(PgraftDatabase, lacks_whole_record);
 }
 
 static void

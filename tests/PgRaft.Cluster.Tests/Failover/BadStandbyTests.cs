@@ -268,6 +268,28 @@ public sealed class BadStandbyTests : ServerTest
         await Task.WhenAll(queries);
     }
 
+    // While a transaction is open, the primary flushes and sends only the full pages of its WAL.
+    [Fact]
+    public async Task A_slow_promotion_is_awaited_although_the_WAL_ends_in_a_part_of_a_record()
+    {
+        var cluster = await ManagedCluster.StartAsync(
+            configure: s => s.Settings["recovery_end_command"] = "'sleep 4'");
+        Keep(cluster.Servers);
+        var (old, standbys) = (cluster.Servers[1], cluster.Servers.Servers.Skip(1).ToArray());
+        await using var writer = await old.OpenAsync();
+        await writer.ExecuteAsync("BEGIN; SELECT pg_current_xact_id()");
+        string start = await old.ScalarAsync<string>("SELECT pg_current_wal_insert_lsn()::text");
+        await writer.ExecuteAsync("SELECT pg_logical_emit_message(true, '', repeat('x', 9000000))");
+        await Task.WhenAll(standbys.Select(
+            s => Conditions.UntilAsync(s, $"pg_last_wal_receive_lsn() - '{start}' > 100000")));
+
+        await old.KillAsync();
+
+        await cluster.PrimaryAsync();
+        Assert.Single(
+            standbys, s => s.Log().Contains("received promote request", StringComparison.Ordinal));
+    }
+
     [Fact]
     public async Task A_slow_promotion_cancels_no_query_that_is_not_in_its_way()
     {

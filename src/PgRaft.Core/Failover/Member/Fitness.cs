@@ -17,8 +17,7 @@ internal sealed class Fitness
     public string? Judge(ServerState server, RoleSettings? role, long nowMs)
     {
         bool isStandby = server.Role == ServerRole.Standby;
-        if (!isStandby || server.IsDelayed || server.EndLsn <= server.ReplayedLsn
-            || server.ReplayedLsn != _replayed.Lsn)
+        if (!server.HasWalToReplay || server.IsDelayed || server.ReplayedLsn != _replayed.Lsn)
         {
             _replayed = (server.ReplayedLsn, nowMs);
         }

@@ -18,7 +18,7 @@ internal sealed class ReplayPace
 
     public bool IsSlow(ServerState server, long nowMs)
     {
-        if (server.Role != ServerRole.Standby || server.EndLsn <= server.ReplayedLsn)
+        if (!server.HasWalToReplay)
         {
             (_goal, _isSlow) = (default, false);
         }

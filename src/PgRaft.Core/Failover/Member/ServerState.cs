@@ -54,6 +54,15 @@ public sealed record ServerState
     /// unless the standby gets no more WAL and has replayed all.</summary>
     public ulong ReceivedLsn { get; init; }
 
+    /// <summary>A standby gets no more WAL, and has received no whole record that it has not
+    /// replayed. <see cref="EndLsn"/> still counts a part of one while the startup process is busy
+    /// otherwise, for example with the archive or with its promotion.</summary>
+    public bool LacksWholeRecord { get; init; }
+
+    /// <summary>Whether it is a standby whose replay could make progress.</summary>
+    public bool HasWalToReplay =>
+        Role == ServerRole.Standby && EndLsn > ReplayedLsn && !LacksWholeRecord;
+
     /// <summary>Where the WAL begins that a primary still has.</summary>
     public ulong OldestLsn { get; init; }
 

@@ -49,6 +49,22 @@ public sealed class AvailabilityScenarios
     }
 
     [Fact]
+    public void A_part_of_a_record_does_not_make_a_slow_promotion_look_stuck()
+    {
+        var cluster = Start(seed: 10);
+        var next = cluster[2].Server;
+        (next.ExtraMs, cluster[2].Priority) = (3000, 9);
+        cluster.Run(1000);
+        cluster[1].Kill();
+        cluster.Until("it is appointed", () => cluster.State!.Primary == 2);
+
+        (next.BacklogBytes, next.LacksWholeRecord) = (1, true);
+
+        Assert.True(cluster.WritesWithin(LimitMs + next.ExtraMs));
+        Assert.Equal((2, 2), (cluster.State!.Primary, cluster.State.Epoch));
+    }
+
+    [Fact]
     public void An_accepted_loss_takes_the_most_WAL_also_from_a_standby_that_is_unfit()
     {
         var cluster = Start(seed: 11);

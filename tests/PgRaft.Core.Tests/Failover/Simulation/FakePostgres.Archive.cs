@@ -12,6 +12,12 @@ internal sealed partial class FakePostgres
     /// <summary>Whether it has had no permit since its promotion.</summary>
     public bool IsNewlyPromoted { get; set; }
 
+    /// <summary>How much longer its promotion takes.</summary>
+    public int ExtraMs { get; set; }
+
+    /// <summary>Its backlog is only the beginning of a record.</summary>
+    public bool LacksWholeRecord { get; set; }
+
     public bool WaitsForArchive => _isArchiveOpen && cluster.DoesArchiveHang && !IsReceiving
         && Role == ServerRole.Standby;
 
@@ -19,7 +25,13 @@ internal sealed partial class FakePostgres
         cluster.Archive.Timeline == Wal.Timeline && !Wal.Contains(cluster.Archive);
 
     /// <summary>Takes a number above the reserved one. A promotion by hand reserves none.</summary>
-    public void Promote(int mostMs = 150, int reserved = 0) => Later(10, mostMs, () =>
+    public void Promote(int mostMs = 150, int reserved = 0) =>
+        Later(ExtraMs + 10, ExtraMs + mostMs, () => FinishPromotion(mostMs, reserved));
+
+    /// <summary>Replays the archive across a fork, which it never does by itself.</summary>
+    public void RestoreUpTo(ulong lsn) => Wal = cluster.Archive.UpTo(lsn);
+
+    private void FinishPromotion(int mostMs, int reserved)
     {
         if (WaitsForArchive)
         {
@@ -40,10 +52,7 @@ internal sealed partial class FakePostgres
             (Wal, _isStandby, IsNewlyPromoted) = (Wal.On(number), false, true);
             BeginWriting();
         }
-    });
-
-    /// <summary>Replays the archive across a fork, which it never does by itself.</summary>
-    public void RestoreUpTo(ulong lsn) => Wal = cluster.Archive.UpTo(lsn);
+    }
 
     // Perhaps WAL of a former primary, and beyond the next timeline's fork.
     private void Restore()

@@ -280,6 +280,7 @@ internal sealed partial class FakePostgres(SimulatedCluster cluster, Node node)
         ReplayedLsn = Role == ServerRole.Standby
             ? Math.Min(StuckAtLsn ?? ulong.MaxValue, Wal.EndLsn - BacklogBytes)
             : 0,
+        LacksWholeRecord = LacksWholeRecord,
         HasSettingsError = _hasSettingsError && HasTypo,
         StartedLsn = _startedLsn,
         ConfirmedLsn = _confirmed.Timeline == Wal.Timeline ? _confirmed.Lsn : 0,
