@@ -8,7 +8,7 @@ namespace PgRaft.Cli.Host;
 internal sealed class ServerControl(LocalServer server, Installation installation, Launch launch)
 {
     // In effect there is no limit, because a checkpoint or a recovery can take any time.
-    private const string Patience = "--timeout=86400";
+    private const int PatienceSeconds = 86400;
     private const int AppearanceMs = 3000;
     private const int FastShutdown = 2;
     private const int LogBytes = 8192;
@@ -127,13 +127,16 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
         : Systemd.Servers().FirstOrDefault(s => s.Data == server.Data).Unit
             ?? Systemd.UnitOfDebian(server);
 
-    // pg_ctl sends no signal while the single-user server of a rewind has the lock file.
+    // pg_ctl sends no signal while the single-user server of a rewind has the lock file. A server
+    // that outlasts the limit is left to the caller, which reports it.
     private static void StopBySignal(int postmaster)
     {
         using var watcher = StopWatcher.Begin(postmaster);
         string? started = Processes.StartOf(postmaster);
         Libc.Check(Libc.kill(postmaster, FastShutdown), "signal", "the server");
-        while (started is not null && Processes.StartOf(postmaster) == started)
+        long giveUpMs = Environment.TickCount64 + (PatienceSeconds * 1000L);
+        while (started is not null && Processes.StartOf(postmaster) == started
+            && Environment.TickCount64 < giveUpMs)
         {
             Wait.Pause(Wait.Rest);
         }
@@ -160,9 +163,10 @@ internal sealed class ServerControl(LocalServer server, Installation installatio
 
     private ProgramResult RunPgCtl(string action, params string[] options)
     {
+        string patience = $"--timeout={PatienceSeconds}";
         var result = Programs.TryRun(
             installation.PathOf("pg_ctl"),
-            [action, "--silent", Patience, "--pgdata", server.Config, .. options],
+            [action, "--silent", patience, "--pgdata", server.Config, .. options],
             environment: launch.Environment);
         return result.Status == 0 || !File.Exists(launch.LogFile)
             ? result

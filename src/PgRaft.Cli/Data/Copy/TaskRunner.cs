@@ -13,8 +13,6 @@ namespace PgRaft.Cli.Data;
 
 internal sealed class TaskRunner(string binDirectory, TaskProgress progress) : IToolRunner
 {
-    private const string LockFile = LocalServer.LockName;
-    private const string SpareLockFile = LocalServer.SpareLockName;
     private const int SignalKill = 9;
     private const int SignalPipe = 13;
     private const int SignalTerminate = 15;
@@ -26,7 +24,7 @@ internal sealed class TaskRunner(string binDirectory, TaskProgress progress) : I
     // posix_spawn_file_actions_t.
     private const int OpaqueWords = 64;
 
-    private readonly byte[] _lockFile = Files.ReadBytes(LockFile);
+    private readonly byte[] _lockFile = Files.ReadBytes(LocalServer.LockName);
 
     private readonly string[] _environment =
         RawText.Words(RawText.Decode(Files.ReadBytes("/proc/self/environ")));
@@ -200,23 +198,23 @@ internal sealed class TaskRunner(string binDirectory, TaskProgress progress) : I
     // server starts if it is empty. So a spare copy is flushed before the single-user server
     // starts.
     private void PrepareLockFile() => _hasSpareLockFile =
-        ServerLog.Try(() => Files.Write(SpareLockFile, _lockFile, Disk.FileMode));
+        ServerLog.Try(() => Files.Write(LocalServer.SpareLockName, _lockFile, Disk.FileMode));
 
     private void KeepLockFile()
     {
         _ = ServerLog.Try(() =>
         {
-            if (Files.Exists(LockFile))
+            if (Files.Exists(LocalServer.LockName))
             {
-                Disk.Remove(SpareLockFile);
+                Disk.Remove(LocalServer.SpareLockName);
             }
             else if (_hasSpareLockFile)
             {
-                Files.Rename(SpareLockFile, LockFile);
+                Files.Rename(LocalServer.SpareLockName, LocalServer.LockName);
             }
             else
             {
-                Files.Write(LockFile, _lockFile, Disk.FileMode);
+                Files.Write(LocalServer.LockName, _lockFile, Disk.FileMode);
             }
         });
         _hasSpareLockFile = false;
