@@ -204,6 +204,10 @@ public interface IRaftNode : IAsyncDisposable
     /// <summary>What this node has measured and heard of the members and of its disk.</summary>
     NodeFacts GetFacts();
 
+    /// <summary>Tells the node how long the flush of another file on its disk has taken. This keeps
+    /// <see cref="NodeFacts.SyncMs"/> from showing a slow moment long after it.</summary>
+    void NoteFlush(TimeSpan time);
+
     /// <summary>Asks the system for an address that this node listens on and its machine has no
     /// more; null = there is none.</summary>
     string? FindLostAddress();

@@ -299,6 +299,9 @@ public sealed partial class RaftNode : IRaftNode
     public NodeFacts GetFacts() => Parts.Facts.Get();
 
     /// <inheritdoc/>
+    public void NoteFlush(TimeSpan time) => _storage?.Log.SyncTimes.NoteOtherFlush(time);
+
+    /// <inheritdoc/>
     public string? FindLostAddress() => _listener?.FindLostAddress()?.ToString();
 
     private ValueTask<ReadOnlyMemory<byte>> HandleForwardedAsync(

@@ -23,7 +23,7 @@ internal sealed class DatabaseMember(
     private static readonly TimeSpan BlockedAfter = TimeSpan.FromMilliseconds(300);
 
     private readonly DiskProbe _probe =
-        new(databaseDirectory, nodeOptions.DataDirectory, () => database.NowMs);
+        new(databaseDirectory, nodeOptions.DataDirectory, () => database.NowMs, node.NoteFlush);
 
     private readonly LocalServer _server = new(
         database, nodeOptions.Self.NodeId, nodeOptions.DataDirectory, databaseDirectory, logger);

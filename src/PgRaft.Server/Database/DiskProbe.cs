@@ -13,7 +13,9 @@ namespace PgRaft.Server.Database;
 /// <param name="databaseDirectory">PostgreSQL's data directory.</param>
 /// <param name="ownDirectory">pgraft.data_dir.</param>
 /// <param name="nowMs">The member's clock.</param>
-internal sealed class DiskProbe(string databaseDirectory, string ownDirectory, Func<long> nowMs)
+/// <param name="noteFlush">Gets the time of each flush on the disk of pgraft.data_dir.</param>
+internal sealed class DiskProbe(
+    string databaseDirectory, string ownDirectory, Func<long> nowMs, Action<TimeSpan> noteFlush)
     : IDisposable
 {
     private const string Data = "the data directory";
@@ -154,7 +156,13 @@ internal sealed class DiskProbe(string databaseDirectory, string ownDirectory, F
         Try(Data, databaseDirectory, () =>
             tablespaces = Directory.GetFileSystemEntries($"{databaseDirectory}/pg_tblspc"));
         Try(Wal, $"{databaseDirectory}/{Wal}");
-        Try("pgraft.data_dir", ownDirectory);
+        Try("pgraft.data_dir", ownDirectory, () =>
+        {
+            if (_files[_device!].FlushTime is { } time)
+            {
+                noteFlush(time);
+            }
+        });
         foreach (string link in tablespaces)
         {
             Try($"the tablespace with OID {Path.GetFileName(link)}", link);

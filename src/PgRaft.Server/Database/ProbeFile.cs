@@ -4,6 +4,7 @@
 // NFS, it exists for the moment of each write, under a name that PostgreSQL's tools skip.
 // Threading: the probe's thread; any call may wait for ever. Failure: IOException with the errno as
 // its HResult.
+using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Text;
 
@@ -32,6 +33,9 @@ internal sealed class ProbeFile : IDisposable
     private static readonly byte[] Block = new byte[4096];
 
     private SafeFileHandle? _file;
+
+    /// <summary>How long the last flush took, or null if the last write had none.</summary>
+    public TimeSpan? FlushTime { get; private set; }
 
     /// <summary>The device of a directory, as /sys/dev/block names it.</summary>
     public static string DeviceOf(string directory)
@@ -71,10 +75,12 @@ internal sealed class ProbeFile : IDisposable
     private static SafeFileHandle Open(byte[] path, int flags) =>
         new(Check(open(path, flags | WriteAndCloseOnExec, Mode0600)), ownsHandle: true);
 
-    private static void WriteBlock(SafeFileHandle file, bool flushes)
+    private void WriteBlock(SafeFileHandle file, bool flushes)
     {
         Check(pwrite(file, Block, Block.Length, 0));
+        long began = Stopwatch.GetTimestamp();
         Check(flushes ? fdatasync(file) : 0);
+        FlushTime = flushes ? Stopwatch.GetElapsedTime(began) : null;
     }
 
     private static nint Check(nint result) => result >= 0

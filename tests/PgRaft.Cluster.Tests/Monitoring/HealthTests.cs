@@ -243,6 +243,36 @@ public sealed partial class HealthTests : ServerTest
             said => said == "t|critical");
     }
 
+    // A join's copy makes the disk slow for a moment, and an idle cluster writes no log after it.
+    [Fact]
+    public async Task A_disk_that_is_fast_again_loses_its_finding_although_the_log_is_idle()
+    {
+        var faults = await Preload.CreateAsync();
+        var cluster = await ManagedCluster.StartAsync(configure: s =>
+        {
+            s.Settings["fsync"] = "on";
+            s.BinDirectory = s.NodeId == 3 ? faults.BinDirectory : s.BinDirectory;
+        });
+        Keep(cluster.Servers);
+        var server = cluster.Servers[3];
+        await cluster.MakeLeaderAsync(server);
+        const string Row = "FROM pgraft.settings_check WHERE name = 'sync of data_dir'";
+
+        await Poll.UntilAsync(
+            "slow flushes have raised the average",
+            async () =>
+            {
+                faults.SlowSyncs(TimeSpan.FromMilliseconds(50));
+                await server.PutAsync("k", "slow");
+                faults.SlowSyncs(TimeSpan.Zero);
+                await server.PutAsync("k", "fast");
+                return await server.ScalarAsync<bool>(
+                    $"SELECT split_part(value, ' ', 1)::float > 12 {Row}");
+            });
+
+        await Conditions.UntilAsync(server, $"finding IS NULL {Row}");
+    }
+
     [Fact]
     public async Task Where_a_server_listens_and_keeps_its_data_is_judged()
     {

@@ -83,6 +83,26 @@ public sealed class MeasurementTests
         Assert.Equal(302, times.Count);
     }
 
+    [Fact]
+    public void Other_flushes_lower_the_mean_of_syncs_and_never_raise_it()
+    {
+        var times = new SyncTimes();
+        times.NoteOtherFlush(TimeSpan.FromMilliseconds(5));
+        Assert.Null(times.MeanMs);
+        times.Measured(Ago(200));
+        double? ofTheLog = times.MeanMs;
+
+        times.NoteOtherFlush(TimeSpan.FromHours(1));
+        Assert.Equal(ofTheLog, times.MeanMs);
+
+        for (int i = 0; i < 300; i++)
+        {
+            times.NoteOtherFlush(TimeSpan.FromMilliseconds(15));
+        }
+
+        Assert.Equal(15, times.MeanMs!.Value, precision: 1);
+    }
+
     private void Answer(RoundTrip trip, int ms)
     {
         long sentAt = _clock.GetTimestamp();

@@ -103,6 +103,8 @@ internal sealed class LossyNode(IRaftNode inner) : IRaftNode
 
     public NodeFacts GetFacts() => inner.GetFacts();
 
+    public void NoteFlush(TimeSpan time) => inner.NoteFlush(time);
+
     public string? FindLostAddress() => inner.FindLostAddress();
 
     public IReadOnlyList<FollowerProgress> GetReplication() => inner.GetReplication();

@@ -22,7 +22,7 @@ public sealed class DiskProbeTests : IDisposable
     {
         string links = Directory.CreateDirectory($"{_data}/pg_tblspc").FullName;
         Directory.CreateDirectory($"{_data}/pg_wal");
-        using var probe = new DiskProbe(_data, _data, () => 7);
+        using var probe = new DiskProbe(_data, _data, () => 7, _ => { });
 
         await Eventually.TrueAsync(() => probe.Look(false).ProvenMs == 7, "a round to succeed");
         Assert.Empty(Directory.GetFiles(_data));
@@ -30,6 +30,22 @@ public sealed class DiskProbeTests : IDisposable
         File.CreateSymbolicLink($"{links}/1", $"{_data}/unmounted");
         await Eventually.TrueAsync(
             () => probe.Look(true) is { ProvenMs: null, Failure: null }, "an unknown state");
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Only_a_write_that_was_flushed_tells_the_time_of_a_flush(bool flushes)
+    {
+        Directory.CreateDirectory($"{_data}/pg_tblspc");
+        Directory.CreateDirectory($"{_data}/pg_wal");
+        bool isTold = false;
+        using var probe = new DiskProbe(_data, _data, () => 7, _ => isTold = true);
+        probe.Flushes = flushes;
+
+        await Eventually.TrueAsync(() => probe.Look(false).ProvenMs == 7, "a round to succeed");
+
+        Assert.Equal(flushes, isTold);
     }
 
     [Fact]

@@ -256,6 +256,10 @@ internal sealed class FakeNode : IRaftNode
 
     public IReadOnlyList<MemberView> GetMembers() => Members;
 
+    public void NoteFlush(TimeSpan time)
+    {
+    }
+
     // As the real one, which has nothing to tell before.
     public NodeFacts GetFacts() => _isStarted
         ? Facts
