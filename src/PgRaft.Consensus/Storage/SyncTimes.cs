@@ -13,6 +13,8 @@ public sealed class SyncTimes
     private readonly Lock _gate = new();
     private double _meanMs;
     private long _count;
+    private double _otherMeanMs;
+    private long _otherCount;
 
     /// <summary>Syncs measured since the log was opened.</summary>
     public long Count => Volatile.Read(ref _count);
@@ -25,22 +27,23 @@ public sealed class SyncTimes
         double ms = Stopwatch.GetElapsedTime(startedAt).TotalMilliseconds;
         lock (_gate)
         {
-            Add(ms);
+            Volatile.Write(ref _meanMs, Next(_meanMs, _count, ms));
             Volatile.Write(ref _count, _count + 1);
         }
     }
 
-    // A flush of another file on the same disk counts only if it was faster than the mean. No entry
-    // has waited for a slower one, so that is no reason for a warning.
+    // Flushes of another file on the same disk have their own mean, which draws that of the log
+    // down. It never draws it up, because no entry has waited for those flushes.
     internal void NoteOtherFlush(TimeSpan time)
     {
         lock (_gate)
         {
-            Add(Math.Min(time.TotalMilliseconds, _meanMs));
+            _otherMeanMs = Next(_otherMeanMs, _otherCount++, time.TotalMilliseconds);
+            Volatile.Write(ref _meanMs, Next(_meanMs, _count, Math.Min(_otherMeanMs, _meanMs)));
         }
     }
 
     // The first ones count alike, or the very first would weigh on dozens after it.
-    private void Add(double ms) => Volatile.Write(
-        ref _meanMs, _meanMs + (Math.Max(Gain, 1.0 / (_count + 1)) * (ms - _meanMs)));
+    private static double Next(double meanMs, long count, double ms) =>
+        meanMs + (Math.Max(Gain, 1.0 / (count + 1)) * (ms - meanMs));
 }

@@ -95,12 +95,13 @@ public sealed class MeasurementTests
         times.NoteOtherFlush(TimeSpan.FromHours(1));
         Assert.Equal(ofTheLog, times.MeanMs);
 
-        for (int i = 0; i < 300; i++)
+        // The disk averages 23 ms, although one flush in ten is fast.
+        for (int i = 0; i < 3000; i++)
         {
-            times.NoteOtherFlush(TimeSpan.FromMilliseconds(15));
+            times.NoteOtherFlush(TimeSpan.FromMilliseconds(i % 10 == 0 ? 5 : 25));
         }
 
-        Assert.Equal(15, times.MeanMs!.Value, precision: 1);
+        Assert.InRange(times.MeanMs!.Value, 22, 24);
     }
 
     private void Answer(RoundTrip trip, int ms)
