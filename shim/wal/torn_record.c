@@ -41,18 +41,26 @@ next_record(XLogRecPtr end)
 
 /*
  * Whether a whole record lies between two positions.  If the WAL cannot be read, it is
- * assumed so.
+ * assumed so.  The last "no" is kept, because a promotion renames or removes the file while
+ * the server still counts as a standby.
  */
 bool
 pgraft_has_whole_record(XLogRecPtr end, XLogRecPtr upto, TimeLineID timeline, TimeLineID earlier)
 {
+	static struct
+	{
+		XLogRecPtr	end;
+		XLogRecPtr	upto;
+		TimeLineID	timeline;
+	}			lacking;
 	XLogRecPtr	start = next_record(end);
 	uint32		length;
 	uint64		headers;
 	int			fd;
 	bool		is_read;
 
-	if (upto < start + SizeOfXLogRecord)
+	if (upto < start + SizeOfXLogRecord ||
+		(end == lacking.end && upto == lacking.upto && timeline == lacking.timeline))
 		return false;
 	fd = pgraft_open_wal(start, timeline, O_RDONLY);
 	fd = fd >= 0 ? fd : pgraft_open_wal(start, earlier, O_RDONLY);
@@ -62,7 +70,12 @@ pgraft_has_whole_record(XLogRecPtr end, XLogRecPtr upto, TimeLineID timeline, Ti
 		close(fd);
 	headers = ((upto - 1) / XLOG_BLCKSZ - start / XLOG_BLCKSZ) * SizeOfXLogShortPHD +
 		((upto - 1) / wal_segment_size - start / wal_segment_size) * (SizeOfXLogLongPHD - SizeOfXLogShortPHD);
-	return !is_read || (length >= SizeOfXLogRecord && start + length + headers <= upto);
+	if (!is_read || (length >= SizeOfXLogRecord && start + length + headers <= upto))
+		return true;
+	lacking.end = end;
+	lacking.upto = upto;
+	lacking.timeline = timeline;
+	return false;
 }
 
 /*

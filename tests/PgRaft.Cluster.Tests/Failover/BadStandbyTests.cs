@@ -269,11 +269,13 @@ public sealed class BadStandbyTests : ServerTest
     }
 
     // While a transaction is open, the primary flushes and sends only the full pages of its WAL.
+    // The command also takes the old timeline's files away, as the next step of a promotion does.
     [Fact]
     public async Task A_slow_promotion_is_awaited_although_the_WAL_ends_in_a_part_of_a_record()
     {
-        var cluster = await ManagedCluster.StartAsync(
-            configure: s => s.Settings["recovery_end_command"] = "'sleep 4'");
+        var cluster = await ManagedCluster.StartAsync(configure: s =>
+            s.Settings["recovery_end_command"] =
+                "'mkdir away; mv pg_wal/00000001* away; sleep 4; mv away/* pg_wal; rmdir away'");
         Keep(cluster.Servers);
         var (old, standbys) = (cluster.Servers[1], cluster.Servers.Servers.Skip(1).ToArray());
         await using var writer = await old.OpenAsync();
