@@ -268,26 +268,34 @@ public sealed class BadStandbyTests : ServerTest
         await Task.WhenAll(queries);
     }
 
-    // While a transaction is open, the primary flushes and sends only the full pages of its WAL.
-    // The command also takes the old timeline's files away, as the next step of a promotion does.
+    // While a transaction is open, the primary flushes and sends only the full pages of its WAL,
+    // unless autovacuum or the background writer adds a record. The command also takes the old
+    // timeline's files away, as the next step of a promotion does.
     [Fact]
     public async Task A_slow_promotion_is_awaited_although_the_WAL_ends_in_a_part_of_a_record()
     {
         var cluster = await ManagedCluster.StartAsync(configure: s =>
+        {
+            s.Settings["autovacuum"] = "off";
             s.Settings["recovery_end_command"] =
-                "'mkdir away; mv pg_wal/00000001* away; sleep 4; mv away/* pg_wal; rmdir away'");
+                "'mkdir away; mv pg_wal/00000001* away; sleep 4; mv away/* pg_wal; rmdir away'";
+        });
         Keep(cluster.Servers);
         var (old, standbys) = (cluster.Servers[1], cluster.Servers.Servers.Skip(1).ToArray());
         await using var writer = await old.OpenAsync();
+        ServerProcesses.Freeze(await writer.ScalarAsync<int>(
+            "SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'"));
         await writer.ExecuteAsync("BEGIN; SELECT pg_current_xact_id()");
-        string start = await old.ScalarAsync<string>("SELECT pg_current_wal_insert_lsn()::text");
-        await writer.ExecuteAsync("SELECT pg_logical_emit_message(true, '', repeat('x', 9000000))");
+        string end = await writer.ScalarAsync<string>(
+            "SELECT pg_logical_emit_message(true, '', repeat('x', 9000000))::text");
         await Task.WhenAll(standbys.Select(
-            s => Conditions.UntilAsync(s, $"pg_last_wal_receive_lsn() - '{start}' > 100000")));
+            s => Conditions.UntilAsync(s, $"'{end}' - pg_last_wal_receive_lsn() < 8192")));
 
         await old.KillAsync();
 
         await cluster.PrimaryAsync();
+        Assert.All(
+            standbys, s => Assert.DoesNotContain("the appointed server cannot take over", s.Log()));
         Assert.Single(
             standbys, s => s.Log().Contains("received promote request", StringComparison.Ordinal));
     }
