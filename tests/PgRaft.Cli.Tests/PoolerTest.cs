@@ -52,8 +52,8 @@ public abstract class PoolerTest : ProgramTest
 
     private protected async Task<Site> PrimaryAsync()
     {
-        await Sites[0].AwaitHealthyAsync();
-        return Sites[(int)(await Sites[0].JsonAsync("status"))["primary_id"]! - 1];
+        var status = await Sites[0].AwaitAsync(0, "\"state\":\"healthy\"", "status", "--json");
+        return Sites[(int)JsonNode.Parse(status.Output.Split('\n')[0])!["primary_id"]! - 1];
     }
 
     private protected static Task AwaitStatesAsync(Site site, string states) => Poll.UntilAsync(
