@@ -56,7 +56,7 @@ is_solution_built=
 waiter=()
 ! command -v tini >/dev/null || waiter=(tini -s --)
 
-# Several times what a tier takes on two cores; none for the long tests.
+# More than a tier takes on two cores that it has to itself; none for the long tests.
 limit_of_tier()
 {
     case $set_of_tests,$1 in
