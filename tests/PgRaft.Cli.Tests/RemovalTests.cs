@@ -48,6 +48,24 @@ public sealed class RemovalTests : LivedInTest
         await first.ExpectAsync(0, "pgraft join", first.Init);
     }
 
+    // The server shows the leader's last word for as long as a permit lasts, which is 2 s at most.
+    [Fact]
+    public async Task A_command_asks_a_member_as_soon_as_its_own_server_knows_of_its_removal()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        await first.SqlAsync("SELECT pgraft_configure_failover(failover_after => '5 s')");
+        var second = await JoinAsync(invitation);
+        await second.AwaitAsync(6, "standby  sync", "status");
+
+        await first.ExpectAsync(0, "remove --here", "remove", "2");
+        await Poll.UntilAsync(
+            "the server knows of its removal",
+            () => second.SqlAsync("SELECT worker FROM pgraft.health"), state => state == "REMOVED");
+
+        var status = await second.TryRunAsync(["status", "--json"]);
+        Assert.Matches("\"seen_by\": ?1\\b", status.Output);
+    }
+
     [Fact]
     public async Task The_users_libraries_and_slots_stay_and_no_secret_or_role_does()
     {

@@ -26,21 +26,22 @@ internal sealed record Answer(Session? Session, JsonObject? Database, string? Pr
 
     public GenerationId? Generation { get; init; }
 
-    /// <summary>Whether the server knows that it is no longer a member.</summary>
+    /// <summary>Whether the server knows that it is no longer a member. For a moment it still shows
+    /// the leader's last word, although it refuses all orders.</summary>
     public bool IsRemoved { get; init; }
 
     /// <summary>Whether the server has not answered for a reason that may pass.</summary>
     public bool IsUnavailable { get; init; }
 
-    public bool IsInformed =>
-        !IsOfReplica && Database is not null && SummaryRow.Of(Database).State != "unknown";
+    public bool IsInformed => !IsOfReplica && !IsRemoved && Database is not null
+        && SummaryRow.Of(Database).State != "unknown";
 }
 
 internal sealed class ClusterAccess(LocalServer server, Output output)
 {
     private const string DatabaseQuery = """
         SELECT current_setting('pgraft.cluster_id') AS cluster, d.*,
-            current_setting('pgraft.node_id')::integer AS seen_by, h.quorum
+            current_setting('pgraft.node_id')::integer AS seen_by, h.quorum, h.worker
         FROM pgraft.database d, pgraft.health h
         """;
 
@@ -265,11 +266,12 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         {
             session = open();
             var database = session.Row(DatabaseQuery);
+            bool isRemoved = (string?)database["worker"] == "REMOVED";
+            database.Remove("worker");
             return new(session, database, null)
             {
                 Generation = GenerationId.Ask(session),
-                IsRemoved = SummaryRow.Of(database).State == "unknown"
-                    && session.ReadHealth().Worker == "REMOVED",
+                IsRemoved = isRemoved,
                 IsOfReplica = session.IsTrue(
                     "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0"),
             };

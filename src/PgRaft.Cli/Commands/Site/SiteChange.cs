@@ -73,15 +73,26 @@ internal sealed class SiteChange(
     public static bool HasVote(Dictionary<int, MemberRow> rows, SiteServer server) =>
         rows.GetValueOrDefault(server.NodeId) is { Role: not MemberRows.Replica };
 
-    // A server that has just lost its vote still answers like a member for a moment.
+    // A server answers like a member until it hears that it has lost its vote. The session that
+    // has reached the leader is kept, because another one may be on such a server.
     private static Session OpenMember(ClusterAccess cluster, Output output)
     {
-        Wait.WhileRefused(output, () => true, () =>
+        Session? session = null;
+        try
         {
-            using var session = cluster.Open();
-            session.Value($"{session.Schema}.pgraft_log_sync_with_leader()");
-        });
-        return cluster.Open();
+            Wait.WhileRefused(output, () => true, () =>
+            {
+                session?.Dispose();
+                session = cluster.Open();
+                session.Value($"{session.Schema}.pgraft_log_sync_with_leader()");
+            });
+            return session!;
+        }
+        catch (CommandException)
+        {
+            session?.Dispose();
+            throw;
+        }
     }
 
     private static Records RecordsOf(Session session) => Records.Of(session)
