@@ -9,7 +9,8 @@ public sealed class ConfigurationTests : ProgramTest
     [Fact]
     public async Task A_joined_server_has_the_settings_and_rules_in_the_same_files_as_the_first()
     {
-        var first = await NewHostAsync("work_mem = 7MB\nssl_min_protocol_version = TLSv1.3\n");
+        var first = await NewHostAsync(
+            "work_mem = 7MB\nssl_min_protocol_version = TLSv1.3\nlog_line_prefix = '%m %u '\n");
         var second = await NewHostAsync("work_mem = 5MB\nlock_timeout = 9s\n", mark: null);
         Edit(first, "pg_hba.conf", text => $"local ops all peer map=ops # by hand\n{text}");
         Edit(first, "pg_ident.conf", text => $"{text}ops root ops\n");
@@ -22,8 +23,10 @@ public sealed class ConfigurationTests : ProgramTest
         await second.ExpectAsync(0, "taken back", "undo");
         Assert.Equal(before, second.Configuration());
         Assert.Empty(Directory.GetFiles($"{second.Config}/conf.d"));
-        await second.ExpectAsync(0, "which the member lacks: host all all 192.0.2.0/24", join);
+        string printed =
+            await second.ExpectAsync(0, "which the member lacks: host all all 192.0.2.0/24", join);
 
+        Assert.DoesNotContain("now overrides", printed);
         Assert.Equal(Read(first, "pg_hba.conf"), Read(second, "pg_hba.conf"));
         Assert.Equal(Read(first, "pg_ident.conf"), Read(second, "pg_ident.conf"));
         Assert.Equal(

@@ -161,7 +161,8 @@ internal sealed class CopiedConfiguration(LocalServer server, Configuration conf
         string file = configuration.MainFile;
         string line = Files.AsBytes(ConfigText.Line(name, value));
         Files.Edit(file, text => ConfigText.WithSetting(text, name, line));
-        if (ConfigText.IncludesFiles(BytesOf(file)) && configuration.Find(name) != taken.Trim())
+        if (ConfigText.IncludesFiles(BytesOf(file))
+            && configuration.Find(name) != taken.TrimEnd('\n'))
         {
             output.Step("Warning", $"{file} now overrides {name} of a file that it includes");
             Files.Edit(
