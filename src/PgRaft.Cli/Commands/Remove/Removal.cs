@@ -58,6 +58,13 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         }
     }
 
+    /// <summary>Takes a node out of the cluster for good.</summary>
+    public static void Unlist(Session session, int nodeId, Output output)
+    {
+        SiteRecord.Release(session, nodeId);
+        Sparing.Remove(session, nodeId, output);
+    }
+
     // Every refusal happens here, before the journal is changed, so that the membership stays as it
     // was.
     private static Journal Begin(Journal done, SetupOptions options, Output output)
@@ -99,7 +106,7 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         {
             StandbyDrain.Run(server, output);
             primary!.Execute("SET pgraft.request_timeout = '30s'");
-            Sparing.Remove(primary, member.NodeId, output);
+            Unlist(primary, member.NodeId, output);
             output.Step("Cluster", $"node {member.NodeId} is no longer a member");
         }
 

@@ -17,7 +17,8 @@ namespace PgRaft.Cli.Commands;
 /// <param name="Own">The server.</param>
 /// <param name="Senders">The lower of max_wal_senders and max_replication_slots.</param>
 /// <param name="IsPortTaken">Another program has the port that it needs as a member.</param>
-/// <param name="HasBackups">It would archive to the cluster's repository.</param>
+/// <param name="HasBackups">It would archive to the cluster's repository, and can try that now.
+/// A server that waits for its vote cannot, because it lacks the plan of the backups.</param>
 internal sealed record SiteFacts(SiteServer Own, int Senders, bool IsPortTaken, bool HasBackups);
 
 internal sealed class SiteHost(LocalServer server, Output output)
@@ -175,7 +176,7 @@ internal sealed class SiteHost(LocalServer server, Output output)
                 Is("may_be_primary")),
             (int)row["senders"]!,
             Is("is_replica") && !Network.CanBind(Network.RequireOwn(raft.Host), raft.Port),
-            new BackupUpkeep(server).IsSetUp);
+            new BackupUpkeep(server).IsSetUp && Records.Of(local) is not null);
     }
 
     private void Configure(Session local, string? members)

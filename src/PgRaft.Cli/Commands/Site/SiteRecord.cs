@@ -7,6 +7,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using PgRaft.Cli.Client;
+using PgRaft.Core.Failover;
 
 namespace PgRaft.Cli.Commands;
 
@@ -59,13 +60,39 @@ internal sealed record SiteRecord(
     }
 
     /// <summary>The sentences for the status, or null if no change is unfinished.</summary>
-    public static string? Describe(Session session) =>
+    public static string? Describe(Session session, MemberRow[] rows) =>
         session.MayCall("pgraft.get_records") && Records.Of(session)?.Find(Name) is { } found
         && Parse(found.Value, GenerationId.Ask(session)?.Text) is { } record
-            ? $"A change of site has not finished. Unless it is still running, {record.Ways}"
+            ? "A change of site has not finished. Unless it is still running, "
+                + (rows.LackLeader() ? record : record.WithoutRemoved(rows)).Ways
             : null;
 
+    /// <summary>The administrator is about to remove this server, so an unfinished change must not
+    /// take it for one that is between its two roles.</summary>
+    public static void Release(Session session, int nodeId)
+    {
+        // A further turn is needed only if the change has gone on meanwhile.
+        while (Records.Of(session) is { } records && records.Find(Name) is { } found
+            && Parse(found.Value, GenerationId.Ask(session)?.Text) is { } record
+            && record.Unlisted.Contains(nodeId))
+        {
+            var next = record with { Unlisted = [.. record.Unlisted.Except([nodeId])] };
+            if (records.Set(Name, found.Revision, next.ToJson()) is not null)
+            {
+                return;
+            }
+        }
+    }
+
     public string ToJson() => JsonSerializer.Serialize(this, SiteJson.Default.SiteRecord);
+
+    // If no server of the new site is left, the change can only end with the present members.
+    private SiteRecord WithoutRemoved(MemberRow[] rows)
+    {
+        int[] left = [.. Members.Intersect(rows.Select(row => row.NodeId).Concat(Unlisted))];
+        var voters = rows.Where(row => row.Role is not (MemberRows.Replica or "witness"));
+        return this with { Members = left is [] ? [.. voters.Select(row => row.NodeId)] : left };
+    }
 }
 
 [JsonSourceGenerationOptions(

@@ -80,7 +80,7 @@ internal sealed class Status(ClusterAccess cluster, Output output)
                     ? session.Rows("SELECT * FROM pgraft.poolers ORDER BY address, name")
                     : [];
                 status["operations"] = RunningOperations.Read(session);
-                status["site_change"] = SiteRecord.Describe(session);
+                status["site_change"] = SiteRecord.Describe(session, members);
                 var backups = BackupState.Read(session);
                 status["backups"] = backups?.ToJson();
                 BackupReport.Qualify(status, backups);

@@ -100,7 +100,7 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         Removal.Rehearse(session, id, output);
         TellOfLeader();
         output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
-        turn.Attempt(() => Sparing.Remove(session, id, output));
+        turn.Attempt(() => Removal.Unlist(session, id, output));
         return Done(
             "removed", id,
             $"Node {id} is removed. Take it out of connection strings. If its host still exists, "
