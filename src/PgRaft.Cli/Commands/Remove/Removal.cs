@@ -58,13 +58,6 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
         }
     }
 
-    /// <summary>Takes a node out of the cluster for good.</summary>
-    public static void Unlist(Session session, int nodeId, Output output)
-    {
-        SiteRecord.Release(session, nodeId);
-        Sparing.Remove(session, nodeId, output);
-    }
-
     // Every refusal happens here, before the journal is changed, so that the membership stays as it
     // was.
     private static Journal Begin(Journal done, SetupOptions options, Output output)
@@ -87,7 +80,10 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
                 "Its WAL would then fill the disk. Run \"pgraft backup end\" first.");
         }
 
-        if (!isLast && isListed)
+        var order =
+            primary is null || cluster.IsLeftBehind ? null : new RemovalOrder(primary, output);
+        bool leavesOthers = !isLast && (isListed || order?.IsInChange(member) == true);
+        if (leavesOthers)
         {
             Rehearse(primary!, member.NodeId, output);
         }
@@ -102,11 +98,11 @@ internal sealed class Removal(Journal journal, SetupOptions options, Output outp
                 ? "This is the last member. Restart it without pgraft?"
                 : $"Remove node {member.NodeId}, stop it, and delete its secrets?",
             options.IsConfirmed);
-        if (isListed && !isLast)
+        if (leavesOthers)
         {
             StandbyDrain.Run(server, output);
             primary!.Execute("SET pgraft.request_timeout = '30s'");
-            Unlist(primary, member.NodeId, output);
+            order!.Run(member.NodeId);
             output.Step("Cluster", $"node {member.NodeId} is no longer a member");
         }
 

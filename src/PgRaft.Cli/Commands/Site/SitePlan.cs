@@ -35,7 +35,7 @@ internal sealed class SitePlan(ClusterAccess cluster, Session session, Output ou
             var zone = Array.FindAll(
                 servers, s => s.Zone.Equals(word, StringComparison.OrdinalIgnoreCase));
             string name = word.Replace("node ", "", StringComparison.OrdinalIgnoreCase);
-            var node = servers.FirstOrDefault(s => name == $"{s.NodeId}" || name == $"{s.Server}");
+            var node = servers.FirstOrDefault(s => s.IsCalled(name));
             if (zone is [_, ..])
             {
                 return node is null ? zone.Where(s => !s.IsDelayed) : throw new CommandException(

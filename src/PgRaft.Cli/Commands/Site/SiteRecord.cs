@@ -13,7 +13,10 @@ namespace PgRaft.Cli.Commands;
 
 /// <summary>A member or a read replica, as its host has described it.</summary>
 internal sealed record SiteServer(
-    int NodeId, Endpoint Server, Endpoint Raft, string Zone, bool IsDelayed, bool MayBePrimary);
+    int NodeId, Endpoint Server, Endpoint Raft, string Zone, bool IsDelayed, bool MayBePrimary)
+{
+    public bool IsCalled(string name) => name == $"{NodeId}" || name == $"{Server}";
+}
 
 /// <param name="Generation">A backup has the record too, and it means nothing after a restore.
 /// </param>
@@ -25,6 +28,7 @@ internal sealed record SiteRecord(
     string Generation, int[] Members, int[] Unlisted, SiteServer[] Servers)
 {
     public const string Name = "site";
+    public const string Unreadable = "the record of an unfinished change of site cannot be read";
 
     [JsonIgnore]
     public SiteServer[] Here => [.. Members.Select(id => Servers.First(s => s.NodeId == id))];
@@ -54,35 +58,23 @@ internal sealed record SiteRecord(
         catch (JsonException e)
         {
             throw new CommandException(
-                ExitCode.Refused, "the record of an unfinished change of site cannot be read",
-                "Use the release that has begun it.", e.Message);
+                ExitCode.Refused, Unreadable, "Use the release that has begun it.", e.Message);
         }
     }
+
+    /// <summary>Returns the unfinished change as this server knows it, or null.</summary>
+    public static (SiteRecord Record, long Revision)? Read(Session session) =>
+        session.MayCall("pgraft.get_records") && Records.Of(session)?.Find(Name) is { } found
+        && Parse(found.Value, GenerationId.Ask(session)?.Text) is { } record
+            ? (record, found.Revision)
+            : null;
 
     /// <summary>The sentences for the status, or null if no change is unfinished.</summary>
     public static string? Describe(Session session, MemberRow[] rows) =>
-        session.MayCall("pgraft.get_records") && Records.Of(session)?.Find(Name) is { } found
-        && Parse(found.Value, GenerationId.Ask(session)?.Text) is { } record
+        Read(session) is var (record, _)
             ? "A change of site has not finished. Unless it is still running, "
                 + (rows.LackLeader() ? record : record.WithoutRemoved(rows)).Ways
             : null;
-
-    /// <summary>The administrator is about to remove this server, so an unfinished change must not
-    /// take it for one that is between its two roles.</summary>
-    public static void Release(Session session, int nodeId)
-    {
-        // A further turn is needed only if the change has gone on meanwhile.
-        while (Records.Of(session) is { } records && records.Find(Name) is { } found
-            && Parse(found.Value, GenerationId.Ask(session)?.Text) is { } record
-            && record.Unlisted.Contains(nodeId))
-        {
-            var next = record with { Unlisted = [.. record.Unlisted.Except([nodeId])] };
-            if (records.Set(Name, found.Revision, next.ToJson()) is not null)
-            {
-                return;
-            }
-        }
-    }
 
     public string ToJson() => JsonSerializer.Serialize(this, SiteJson.Default.SiteRecord);
 

@@ -27,7 +27,7 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
     public ExitCode Switchover(string? target, TimeSpan? wait = null, TimeSpan? warm = null)
     {
         using var session = cluster.OpenForOrder();
-        int? id = target is null ? null : NodeIdOf(session, target);
+        int? id = target is null ? null : session.FindNode(NameOf(target));
         int? PrimaryId() => (int?)session.Value("(SELECT primary_id FROM pgraft.failover)");
         int? before = PrimaryId();
         Warmth.Raise(cluster, id, warm ?? Warmth.LimitFor(wait), output);
@@ -94,13 +94,14 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
         }
 
         using var session = cluster.OpenForOrder();
-        int id = NodeIdOf(session, node);
+        var removal = new RemovalOrder(session, output);
+        int id = removal.Find(NameOf(node));
         using var turn = (OperationTable.NodeRemoval with { Name = $"remove {id}" })
             .Begin(cluster.Server, output);
         Removal.Rehearse(session, id, output);
         TellOfLeader();
         output.Confirm($"Remove node {id} from the cluster?", isConfirmed);
-        turn.Attempt(() => Removal.Unlist(session, id, output));
+        turn.Attempt(() => removal.Run(id));
         return Done(
             "removed", id,
             $"Node {id} is removed. Take it out of connection strings. If its host still exists, "
@@ -160,8 +161,8 @@ internal sealed class Orders(ClusterAccess cluster, Output output)
 
     // Accepts "node 2", because messages write it so. "node2" is left alone: it may be a host's
     // name.
-    private static int NodeIdOf(Session session, string name) => session.FindNode(
-        name.Replace("node ", "", StringComparison.OrdinalIgnoreCase).Trim());
+    private static string NameOf(string node) =>
+        node.Replace("node ", "", StringComparison.OrdinalIgnoreCase).Trim();
 
     private ExitCode TellPrimary(JsonNode? primary) =>
         Done("primary_id", primary, $"Node {primary} is the primary.");
