@@ -40,10 +40,11 @@ internal static class Tours
 
     private const string PutBack = $"{Lose}; tar -xpf snapshot.tar";
 
-    // The primary notes once a second how far standbys have confirmed its commits.
+    // The primary notes once a second how far standbys have confirmed its commits. The note is
+    // missing at first, and "bash -e" continues after an error in arithmetic.
     private const string CrashOnceNoted = $"""
         noted=$(awk 'NR == 2 && $0 = $3' "$PGDATA.pgraft/raft/wal_mark")
-        [ $((16#$noted)) -gt "$(cat before)" ]
+        [ $((16#0$noted)) -gt "$(cat before)" ]
         {Crash}
         """;
 
