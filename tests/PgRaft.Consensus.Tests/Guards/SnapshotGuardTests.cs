@@ -87,7 +87,11 @@ public sealed class SnapshotGuardTests
         await using var cluster = new TestCluster();
         var node = cluster.Add(1);
         await node.StartAsync(TestCluster.Limit);
-        source.Configurations.Rebase(0, Configuration.Found(FakePeer.Founding, [node.Address]));
+
+        // As the only member, the node would elect itself and refuse the leader's old term.
+        using var two = new AbsentMember(2);
+        source.Configurations.Rebase(
+            0, Configuration.Found(FakePeer.Founding, [node.Address, two.Address]));
         byte[] file = await source.SnapshotFileAsync(10);
         await using var leader = FakePeer.Call(node.Address, 2);
         Assert.True(await FakePeer.InviteAsync(leader));
