@@ -122,7 +122,9 @@ public sealed class MemberVoteTests
             answer.Byte(1);
             return ValueTask.CompletedTask;
         });
-        await using var fixture = new LogFixture();
+
+        // A request that times out has the same outcome, so this one must not.
+        await using var fixture = new LogFixture { ElectionTimeoutMs = 60_000 };
         using var member = fixture.NewMember(peer);
         await Assert.ThrowsAsync<MemberUnavailableException>(
             () => member.PreVoteAsync(1, 0, 0, TestCluster.Limit));
