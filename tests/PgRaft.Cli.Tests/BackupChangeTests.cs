@@ -38,7 +38,12 @@ public sealed class BackupChangeTests : BackupTest
         // The second host cannot write, and then it sees another directory under the same name.
         string[] move = [.. Setup, "--repo", $"{Repo}.new"];
         File.Copy(Tool, $"{Tool}.real");
-        Intercept($"*{second.Home}*archive-push*/trial-*) exit 1");
+
+        // The first trial leaves its empty directories, as it does in some object stores.
+        Intercept(
+            $"*{second.Home}*archive-push*/trial-*) exit 1;; "
+                + $"*repo-rm*--recurse*) find \"{Repo}.new\" -type f -delete; exit 0");
+        await first.ExpectAsync(3, "node 2 does not reach", move);
         await first.ExpectAsync(3, "node 2 does not reach", move);
         await first.ExpectAsync(6, "does not reach the repository", "check");
         Intercept($"*{second.Home}/*/trial/*) set -- \"$@\" \"--repo1-path={Repo}\"");
@@ -149,13 +154,5 @@ public sealed class BackupChangeTests : BackupTest
         string sum = await Command.RunAsync(
             "sh", "-c", "printf %s \"$0\" | sha1sum", $"{{{string.Join(',', sections)}}}");
         File.WriteAllText(file, $"{text}[backrest]\nbackrest-checksum=\"{sum[..40]}\"\n");
-    }
-
-    private void Intercept(string branch)
-    {
-        File.WriteAllText(
-            $"{Tool}.new", $"#!/bin/sh\ncase \"$*\" in {branch};; esac\nexec {Tool}.real \"$@\"\n");
-        File.SetUnixFileMode($"{Tool}.new", File.GetUnixFileMode(Tool));
-        File.Move($"{Tool}.new", Tool, overwrite: true);
     }
 }

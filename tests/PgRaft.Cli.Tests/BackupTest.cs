@@ -103,4 +103,14 @@ public abstract class BackupTest : ProgramTest
 
     private protected string[] RestoreOn(Site site, string purpose = "--take-over") =>
         ["restore", purpose, "--repo", Repo, .. site.Init[1..]];
+
+    /// <summary>Puts a script in the place of pgBackRest, with this branch for its arguments.
+    /// The program itself must have been copied to "pgbackrest.real".</summary>
+    private protected void Intercept(string branch)
+    {
+        File.WriteAllText(
+            $"{Tool}.new", $"#!/bin/sh\ncase \"$*\" in {branch};; esac\nexec {Tool}.real \"$@\"\n");
+        File.SetUnixFileMode($"{Tool}.new", File.GetUnixFileMode(Tool));
+        File.Move($"{Tool}.new", Tool, overwrite: true);
+    }
 }

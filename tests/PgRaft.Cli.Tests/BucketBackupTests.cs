@@ -39,6 +39,10 @@ public sealed class BucketBackupTests : BackupTest
         var (sites, _) = await StartAsync(2, "archive_mode = on\n");
 
         await sites[0].ExpectAsync(1, "403", [.. setup[..^1], $"{home}/wrong.conf"]);
+        File.Copy(Tool, $"{Tool}.real");
+        Intercept($"*{sites[1].Home}*archive-push*/trial-*) exit 1");
+        await sites[0].ExpectAsync(3, "node 2 does not reach", setup);
+        Intercept("nothing)");
         await sites[0].ExpectAsync(0, "node 2 reaches it", setup);
         await sites[0].AwaitAsync(0, "Node 2 is the primary", "switchover");
         await InsertAsync(sites[1], 2);

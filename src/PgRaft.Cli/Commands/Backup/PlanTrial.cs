@@ -109,8 +109,12 @@ internal sealed class PlanTrial(LocalServer server, Output output)
             whole.Tool.Run("repo-rm", "--recurse", Subdirectory);
         }
 
+        // Each trial has a directory of its own, named after its first file. Some object stores
+        // keep the empty directories of an earlier one, and pgBackRest refuses to begin there.
+        string first = files is [] ? (string)request["own"]! : files[0].Name;
+        string directory = $"{Subdirectory}/{first}";
         using var view = new RepositoryView(
-            isNew ? plan.With(plan.Place.Below(Subdirectory)) : plan, server, local, "trial");
+            isNew ? plan.With(plan.Place.Below(directory)) : plan, server, local, "trial");
         if (step != End)
         {
             if (step == Begin)
