@@ -96,6 +96,7 @@ public sealed class ForkSegmentTests : ServerTest
         {
             _archive.Configure(server);
             server.Settings.Remove("restore_command");
+            server.Settings["autovacuum"] = "off";
             configure?.Invoke(server);
         });
         Keep(cluster.Servers);
@@ -138,13 +139,16 @@ public sealed class ForkSegmentTests : ServerTest
         }
     }
 
-    // Once it is promoted, it refuses all standbys.
+    // Once it is promoted, it refuses all standbys. So the old primary cannot be rewound, and must
+    // write no WAL after the fork; its background writer would, every 15 seconds.
     private static async Task SwitchToUnreachableAsync(ManagedCluster cluster, TestServer next)
     {
         next.Settings["recovery_end_command"] =
             "'sed -i -e s/,replication// -e /replication/d pg_hba.conf; "
             + "kill -HUP $(head -1 postmaster.pid)'";
         await next.ReloadAsync();
+        ServerProcesses.Freeze(await cluster.Servers[1].ScalarAsync<int>(
+            "SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'"));
         await cluster.FollowedAsync(cluster.Servers[1]);
         await next.ExecuteAsync($"SELECT pgraft_switchover({next.NodeId})");
         await Conditions.UntilAsync(cluster.Servers[1], "pg_is_in_recovery()");
