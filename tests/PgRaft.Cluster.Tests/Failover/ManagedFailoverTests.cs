@@ -48,11 +48,13 @@ public sealed class ManagedFailoverTests : ServerTest
     }
 
     // Its worker tells the others at once, and is gone when a new postmaster is started.
-    [Fact]
-    public async Task A_server_whose_postmaster_was_killed_is_replaced_without_waiting()
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task A_server_whose_postmaster_was_killed_is_replaced_without_waiting(int leaderId)
     {
         var cluster = await ClusterAsync();
-        await NeverTimeOutAsync(cluster);
+        await NeverTimeOutAsync(cluster, leaderId);
         await using var load = await InsertLoad.StartAsync(cluster);
         var old = cluster.Servers[1];
         int worker = old.WorkerPid;
@@ -71,7 +73,7 @@ public sealed class ManagedFailoverTests : ServerTest
     public async Task A_stopped_primary_hands_over_first()
     {
         var cluster = await ClusterAsync();
-        await NeverTimeOutAsync(cluster);
+        await NeverTimeOutAsync(cluster, leaderId: 1);
         await using var load = await InsertLoad.StartAsync(cluster);
 
         await cluster.Servers[1].StopAsync();
@@ -149,8 +151,16 @@ public sealed class ManagedFailoverTests : ServerTest
         Assert.Empty(await load.LostOnAsync(await cluster.PrimaryAsync()));
     }
 
-    // So that only what the primary says can end its epoch.
-    private static Task NeverTimeOutAsync(ManagedCluster cluster) =>
-        cluster.Servers[1].ExecuteAsync(
+    // Only what the primary says can end its epoch. A worker that ends has little time to say it,
+    // which an election could use up. So the primary first hands Raft's leadership away, as it does
+    // unasked; an operator's choice of the leader then stays.
+    private static async Task NeverTimeOutAsync(ManagedCluster cluster, int leaderId)
+    {
+        await cluster.Servers[1].ExecuteAsync(
             "SELECT pgraft_configure_failover(failover_after => '10 min')");
+        await Poll.UntilAsync(
+            "a standby leads",
+            async () => await cluster.Servers.LeaderAsync() != cluster.Servers[1]);
+        await Handover.UntilAsync(cluster.Servers, cluster.Servers[leaderId]);
+    }
 }
