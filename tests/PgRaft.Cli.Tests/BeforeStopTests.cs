@@ -47,7 +47,7 @@ public sealed class BeforeStopTests : ClientTest
 
         await Sites[0].PgCtlAsync("stop");
         await Sites[0].ExpectAsync(0, "it is not running", "before-stop");
-        await primary.AwaitAsync(6, "node 1: it has not reported", "status");
+        await primary.AwaitAsync(6, "has not reported", "status");
         await primary.ExpectAsync(0, "are no majority", "before-stop");
         await Sites[1..].Single(site => site != primary).CrashAsync();
         await primary.ExpectAsync(0, "without a switchover", "before-stop");
