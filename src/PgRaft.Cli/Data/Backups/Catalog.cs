@@ -56,6 +56,10 @@ internal sealed record Catalog(
     // This one stands for any error, such as a refused key.
     private const int OtherStatus = 99;
 
+    private const string CheckPlace =
+        "Check --repo and its options. An encrypted repository needs its passphrase in "
+        + "--repo-options, and a directory must be the same on all hosts.";
+
     /// <summary>The path of the WAL archive within the repository.</summary>
     public string Archive { get; init; } = "";
 
@@ -74,9 +78,19 @@ internal sealed record Catalog(
     public ulong? ForkAfterLastSegment =>
         History.FirstOrDefault(fork => fork.Ended == Wal.TimelineOf(LastSegment ?? ""))?.Lsn;
 
+    /// <summary>Returns what "info" says of the stanza. When pgBackRest cannot read the repository,
+    /// it lists nothing and still ends with 0; that is a failure here.</summary>
+    public static JsonNode AskStanza(PgBackRest tool, params string[] options)
+    {
+        var stanza = tool.Ask(["info", .. options])[0]!;
+        var status = StatusOf(stanza);
+        return (int)status["code"]! != OtherStatus ? stanza : throw new CommandException(
+            ExitCode.Failed, $"the repository cannot be read: {status["message"]}", CheckPlace);
+    }
+
     /// <summary>Whether the repository has a database. It fails if that is not known.</summary>
     public static bool Exists(PgBackRest tool) =>
-        !Missing.Contains((int)StatusOf(tool.Ask("info")[0]!)["code"]!) && ReadAll(tool).Any();
+        !Missing.Contains((int)StatusOf(AskStanza(tool))["code"]!) && ReadAll(tool).Any();
 
     /// <summary>Reads the catalog of the repository's present database.</summary>
     public static Catalog Read(PgBackRest tool) => ReadAll(tool).First();
@@ -84,18 +98,14 @@ internal sealed record Catalog(
     /// <summary>Reads the catalogs as they are asked for, the present database's first.</summary>
     public static IEnumerable<Catalog> ReadAll(PgBackRest tool)
     {
-        var stanza = tool.Ask("info")[0]!;
+        var stanza = AskStanza(tool);
         var status = StatusOf(stanza);
         return Readable.Contains((int)status["code"]!)
             ? stanza["db"]!.AsArray().OrderByDescending(each => (int)each!["id"]!)
                 .Select((each, index) => Of(tool, stanza, each!) with { IsCurrent = index == 0 })
             : throw new CommandException(
-                ExitCode.Failed,
-                (int)status["code"]! == OtherStatus
-                    ? $"the repository cannot be read: {status["message"]}"
-                    : $"no backups of pgraft are found there: {status["message"]}",
-                "Check --repo and its options. An encrypted repository needs its passphrase in "
-                    + "--repo-options, and a directory must be the same on all hosts.");
+                ExitCode.Failed, $"no backups of pgraft are found there: {status["message"]}",
+                CheckPlace);
     }
 
     /// <summary>Returns the catalog as it looks from another timeline.</summary>

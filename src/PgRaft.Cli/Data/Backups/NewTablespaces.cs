@@ -9,9 +9,15 @@ namespace PgRaft.Cli.Data;
 internal static class NewTablespaces
 {
     /// <summary>Returns the tablespaces of a backup, each with "oid" and "destination".</summary>
-    public static JsonArray SavedIn(PgBackRest tool, string label) =>
-        tool.Ask("info", $"--set={label}")[0]!["backup"]!.AsArray()
-            .Single(backup => (string?)backup!["label"] == label)!["tablespace"]?.AsArray() ?? [];
+    public static JsonArray SavedIn(PgBackRest tool, string label)
+    {
+        var backup = Catalog.AskStanza(tool, $"--set={label}")["backup"]?.AsArray()
+            .FirstOrDefault(each => (string?)each!["label"] == label)
+            ?? throw new CommandException(
+                ExitCode.Failed, $"backup {label} is no longer in the repository",
+                "It may have expired just now. Run the command again.");
+        return backup["tablespace"]?.AsArray() ?? [];
+    }
 
     /// <summary>It asks the repository only if the server has tablespaces.</summary>
     public static bool Exist(LocalServer primary, PgBackRest tool)

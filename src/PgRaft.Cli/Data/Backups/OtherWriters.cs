@@ -140,8 +140,7 @@ internal sealed record OtherWriters(
     /// The contents decide, because a place can have several names.</summary>
     public static void RequireFree(PgBackRest tool, Session local)
     {
-        if (tool.Ask("info") is not JsonArray { Count: > 0 } all
-            || all[0]!["db"] is not JsonArray { Count: > 0 })
+        if (Catalog.AskStanza(tool)["db"] is not JsonArray { Count: > 0 })
         {
             return;
         }

@@ -54,10 +54,9 @@ internal sealed record RepositoryCopy(BackupPlan Plan, StoredBackup Backup, int 
     public static void RequireTablespaces(
         PgBackRest tool, StoredBackup backup, IEnumerable<string> oids)
     {
-        var saved = tool.Ask("info", $"--set={backup.Label}")[0]!["backup"]!.AsArray()
-            .Single(each => (string?)each!["label"] == backup.Label)!["tablespace"]?.AsArray();
+        var saved = NewTablespaces.SavedIn(tool, backup.Label);
         Require(
-            oids.ToHashSet().SetEquals((saved ?? []).Select(each => $"{each!["oid"]}")),
+            oids.ToHashSet().SetEquals(saved.Select(each => $"{each!["oid"]}")),
             $"a tablespace was created or dropped since backup {backup.Label}", BackUp);
     }
 
