@@ -1,7 +1,6 @@
 // A repository that fails between two questions of one command. Debian's pgBackRest then lists no
 // backups and no databases, and still ends with 0.
 using PgRaft.Cli.Data;
-using PgRaft.Cli.Host;
 
 namespace PgRaft.Cli.Tests;
 
