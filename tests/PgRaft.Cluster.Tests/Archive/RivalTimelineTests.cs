@@ -14,7 +14,9 @@ public sealed class RivalTimelineTests : ServerTest
 
     private readonly WalArchive _archive = new();
 
-    // No standby gets anything of it, and its primary archives nothing before it is lost.
+    // No standby gets anything of it, and its primary archives nothing before it is lost. The old
+    // primary has to be a standby by then, or it could be appointed again and continue timeline 1.
+    // It cannot be rewound, so it must write no WAL after the fork.
     [Fact]
     [Trait("Category", "versions")]
     public async Task A_timeline_that_the_cluster_has_abandoned_keeps_its_number()
@@ -28,11 +30,10 @@ public sealed class RivalTimelineTests : ServerTest
         lost.Settings["recovery_end_command"] =
             $"'sed -i /replication/d {rules}; kill -HUP $(head -1 postmaster.pid)'";
         await lost.ReloadAsync();
+        await Backends.FreezeBackgroundWriterAsync(old);
         var switchover = lost.ExecuteAsync("SELECT pgraft_switchover(2)");
-        await Poll.UntilAsync(
-            "the timeline is registered",
-            () => cluster.Servers.Servers.Any(
-                s => s.Log().Contains("on timeline 2", StringComparison.Ordinal)));
+        await lost.WaitForLogAsync("on timeline 2");
+        await Conditions.UntilAsync(old, "pg_is_in_recovery()");
         await lost.KillAsync();
         await Record.ExceptionAsync(() => switchover);
 

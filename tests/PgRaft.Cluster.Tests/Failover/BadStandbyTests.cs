@@ -283,8 +283,7 @@ public sealed class BadStandbyTests : ServerTest
         Keep(cluster.Servers);
         var (old, standbys) = (cluster.Servers[1], cluster.Servers.Servers.Skip(1).ToArray());
         await using var writer = await old.OpenAsync();
-        ServerProcesses.Freeze(await writer.ScalarAsync<int>(
-            "SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'"));
+        await Backends.FreezeBackgroundWriterAsync(old);
         await writer.ExecuteAsync("BEGIN; SELECT pg_current_xact_id()");
         string end = await writer.ScalarAsync<string>(
             "SELECT pg_logical_emit_message(true, '', repeat('x', 9000000))::text");

@@ -140,15 +140,14 @@ public sealed class ForkSegmentTests : ServerTest
     }
 
     // Once it is promoted, it refuses all standbys. So the old primary cannot be rewound, and must
-    // write no WAL after the fork; its background writer would, every 15 seconds.
+    // write no WAL after the fork.
     private static async Task SwitchToUnreachableAsync(ManagedCluster cluster, TestServer next)
     {
         next.Settings["recovery_end_command"] =
             "'sed -i -e s/,replication// -e /replication/d pg_hba.conf; "
             + "kill -HUP $(head -1 postmaster.pid)'";
         await next.ReloadAsync();
-        ServerProcesses.Freeze(await cluster.Servers[1].ScalarAsync<int>(
-            "SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'"));
+        await Backends.FreezeBackgroundWriterAsync(cluster.Servers[1]);
         await cluster.FollowedAsync(cluster.Servers[1]);
         await next.ExecuteAsync($"SELECT pgraft_switchover({next.NodeId})");
         await Conditions.UntilAsync(cluster.Servers[1], "pg_is_in_recovery()");

@@ -16,6 +16,12 @@ internal static class Backends
             "SELECT coalesce(wait_event_type, '') FROM pg_stat_activity WHERE pid = $1", backend),
         type => type == "Extension");
 
+    /// <summary>Keeps a primary's background writer from adding a record to the WAL, which it does
+    /// every 15 seconds.</summary>
+    public static async Task FreezeBackgroundWriterAsync(TestServer primary) =>
+        ServerProcesses.Freeze(await primary.ScalarAsync<int>(
+            "SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'"));
+
     /// <summary>Runs a statement that cannot go on, ends it once it waits for the core, and returns
     /// its error, which comes in time. Means are <see cref="StatementTimeout"/>, which stays set,
     /// or the function that ends a statement or a session.</summary>
