@@ -1,4 +1,5 @@
 // pgraft before-stop on real servers. Its unit runs under a real systemd in tests/hosts.
+using System.Text.RegularExpressions;
 using Npgsql;
 using PgRaft.Cli.Commands;
 using PgRaft.Cli.Member;
@@ -47,7 +48,11 @@ public sealed class BeforeStopTests : ClientTest
 
         await Sites[0].PgCtlAsync("stop");
         await Sites[0].ExpectAsync(0, "it is not running", "before-stop");
-        await primary.AwaitAsync(6, "has not reported", "status");
+        await Poll.UntilAsync(
+            "the status misses node 1", () => primary.TryRunAsync(["status"]),
+            result => result.Status == 6
+                && Regex.IsMatch(result.Output, "node 1: it (has begun .*, and )?has not reported"),
+            TimeSpan.FromSeconds(90));
         await primary.ExpectAsync(0, "are no majority", "before-stop");
         await Sites[1..].Single(site => site != primary).CrashAsync();
         await primary.ExpectAsync(0, "without a switchover", "before-stop");
