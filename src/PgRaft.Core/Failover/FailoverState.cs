@@ -212,6 +212,12 @@ public sealed record FailoverState
     public bool HasTakenNumberOf(Timeline timeline) =>
         timeline.Number <= HighestTimeline && !History.Timelines.Contains(timeline);
 
+    /// <summary>Whether a primary may write on this timeline. The archive may have each registered
+    /// one, and a recovery follows the highest number, so no earlier timeline is ever continued.
+    /// </summary>
+    public bool MayContinue(Timeline timeline) =>
+        timeline.Number > History.Newest.Number || timeline == History.Newest;
+
     /// <summary>The position from which a server's WAL may differ from the cluster's on the same
     /// timeline, because a primary has resumed there since the server was last compared; 0 = there
     /// is none.</summary>

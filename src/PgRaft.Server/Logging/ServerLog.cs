@@ -113,8 +113,8 @@ internal static partial class ServerLog
     public static partial void LoginFileReplaced(this ILogger logger, string directory);
 
     [LoggerMessage(2076, LogLevel.Warning,
-        "this server restarts to begin a new timeline, because its own is not in the cluster's "
-        + "history and the archive may have that number; make a backup once it is the primary")]
+        "this server restarts to begin a new timeline, because the archive may have another with "
+        + "the same or a higher number; make a backup once it is the primary")]
     public static partial void TimelineIsTaken(this ILogger logger);
 
     [LoggerMessage(2071, LogLevel.Information,

@@ -120,6 +120,37 @@ public sealed class HistoryTests : BackupTest
                 .Select(Path.GetFileName));
     }
 
+    // The former primary does not become a standby: it stands still meanwhile, and then finds a
+    // leader that has never heard from its successor.
+    [Fact]
+    public async Task The_latest_commits_are_those_of_a_former_primary_that_has_taken_over_again()
+    {
+        var (sites, invitation) = await StartAsync(2, "archive_mode = on\n");
+        var (former, lost, witness) = (sites[0], sites[1], await NewHostAsync());
+        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        await former.ExpectAsync(0, "Restorable from", "backup", "setup", "--repo", Repo);
+        await former.AwaitHealthyAsync();
+        await Command.RunAsync("kill", "-STOP", former.Pid);
+        string[] all =
+            [.. ServerProcesses.ChildrenOf(int.Parse(former.Pid, null)).Select(pid => $"{pid}")];
+        await Command.TryRunAsync("kill", ["-STOP", .. all]);
+        await InsertAsync(lost, 2);
+        await ArchiveAsync(lost);
+        await AwaitHeartbeatAsync(lost);
+        await lost.SqlAsync("SELECT pgraft_transfer_leadership(2)");
+        await lost.CrashAsync();
+
+        await Command.TryRunAsync("kill", ["-CONT", former.Pid, .. all]);
+        await former.AwaitAsync(0, "is the primary", "failover", "--accept-loss");
+        await InsertAsync(former, 3);
+        await ArchiveAsync(former);
+        await AwaitHeartbeatAsync(former);
+
+        var host = await NewHostAsync();
+        await host.JsonAsync("restore", "--copy", "--repo", Repo);
+        Assert.Equal("1\n3", await Moments.ReadCopyAsync(host, "TABLE t"));
+    }
+
     [Fact]
     public async Task A_quiet_database_is_restored_to_a_time_after_its_last_commit()
     {
@@ -195,6 +226,17 @@ public sealed class HistoryTests : BackupTest
         "the backup is old enough",
         () => site.SqlAsync("SELECT now() > restorable_from FROM pgraft.backup_plan"),
         answer => answer == "t");
+
+    private async Task AwaitHeartbeatAsync(Site primary)
+    {
+        string segment = await primary.SqlAsync("SELECT pg_walfile_name(pg_current_wal_lsn())");
+        await Poll.UntilAsync(
+            "the repository has a heartbeat of its timeline",
+            () => primary.SqlAsync("SELECT pgraft.inspect_host()"),
+            _ => Directory.GetFiles(Repo, $"{segment[..8]}.*.alive", SearchOption.AllDirectories)
+                is [_, ..],
+            TimeSpan.FromSeconds(90));
+    }
 
     private async Task<string> PushAsync(Site site, string path, string kind)
     {

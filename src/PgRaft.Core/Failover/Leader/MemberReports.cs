@@ -206,15 +206,16 @@ internal sealed class MemberReports(PrimaryContact contact, long termSinceMs)
         return null;
     }
 
-    // A server on a taken number has to be appointed twice. A loss that was accepted for the first
-    // time holds for the second.
+    // A primary that may not continue its timeline has to be appointed twice. A loss that was
+    // accepted for the first time holds for the second.
     private MemberObservation WithTimeline(FailoverState state, MemberObservation member) =>
         state.Phase != EpochPhase.Vacant || member.Report?.Epoch != state.Epoch
             || this[member.NodeId]?.Report.Timeline is not { Number: > 0 } timeline
-            || !state.HasTakenNumberOf(timeline) ? member
+            || state.MayContinue(timeline) ? member
         : member.NodeId == state.Primary && AcceptedLoss.HasAppointed(state)
             ? member with { IsRestored = false, LagBytes = 0 }
-        : member with { IsOnTakenNumber = true };
+        : state.HasTakenNumberOf(timeline) ? member with { IsOnTakenNumber = true }
+        : member;
 
     private MemberObservation Observe(FailoverState state, int nodeId, long nowMs)
     {

@@ -30,7 +30,7 @@ public static class MemberReport
         bool mayBeRegistered = server.Role == ServerRole.Primary
             && (record is null || record.History.Contains(history!.Newest))
             && (state is null || (state.Phase != EpochPhase.Running && record?.RestartedLsn == 0
-                && record.IsCompared(state) && !state.HasTakenNumberOf(history!.Newest)));
+                && record.IsCompared(state) && state.MayContinue(history!.Newest)));
         return new DatabaseReport
         {
             NodeId = nodeId,

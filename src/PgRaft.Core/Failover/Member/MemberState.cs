@@ -314,7 +314,7 @@ public sealed class MemberState
             InForce = _primary.InForce,
         });
         return state.Phase == EpochPhase.Vacant ? _vacancy.Step(turn, step, _stateSinceMs)
-            : step == MemberStep.Register && turn.IsOnTakenNumber ? _standby.Demote(turn)
+            : step == MemberStep.Register && turn.NeedsNewTimeline ? _standby.Demote(turn)
             : state.Primary == _selfId ? _primary.Step(turn, step, input.Members, _stateSinceMs)
             : _standby.Step(turn, step, input);
     }

@@ -29,10 +29,14 @@ internal readonly record struct Turn(
     /// <summary>Whether it may have WAL that a primary has lost, and written over.</summary>
     public bool HasForeignWal => RestartedLsn != Record.RestartedLsn;
 
-    /// <summary>See <see cref="FailoverState.HasTakenNumberOf"/>. Only a recorded timeline counts:
-    /// one that a standby has just reached through the archive has no known origin.</summary>
-    public bool IsOnTakenNumber =>
-        Record.History.Contains(History.Newest) && State.HasTakenNumberOf(History.Newest);
+    /// <summary>See <see cref="FailoverState.HasTakenNumberOf"/>.</summary>
+    public bool IsOnTakenNumber => IsTimelineRecorded && State.HasTakenNumberOf(History.Newest);
+
+    /// <summary>See <see cref="FailoverState.MayContinue"/>.</summary>
+    public bool NeedsNewTimeline => IsTimelineRecorded && !State.MayContinue(History.Newest);
+
+    // A timeline that a standby has just reached through the archive has no known origin.
+    private bool IsTimelineRecorded => Record.History.Contains(History.Newest);
 
     /// <summary>Returns the order after which no commit is acknowledged and only standbys of this
     /// epoch connect; null if that is so already.</summary>

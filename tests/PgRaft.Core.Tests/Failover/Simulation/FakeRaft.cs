@@ -280,13 +280,16 @@ internal sealed class FakeRaft(SimulatedCluster cluster)
         Invariants.Require(
             FailoverStateFormat.TryDecode(FailoverStateFormat.Encode(order.Proposal), out var next),
             "a state cannot be stored");
-        Failovers += State?.Phase == EpochPhase.Promoting && next!.Phase == EpochPhase.Running
+        Invariants.Require(
+            !(next!.History.Newest.Number < State?.History.Newest.Number),
+            "a primary continues a timeline beside a later one");
+        Failovers += State?.Phase == EpochPhase.Promoting && next.Phase == EpochPhase.Running
             ? 1
             : 0;
         _log.Add(next);
         if (cluster.IsTracing)
         {
-            var quorums = next!.Quorums.Select(
+            var quorums = next.Quorums.Select(
                 q => $"{q.Primary}+{q.Needed}({string.Join(',', q.Standbys)})");
             cluster.Trace(
                 $"epoch {next.Epoch} {next.Phase}, primary {next.Primary}, successor "

@@ -1,5 +1,5 @@
-// Node 3 is promoted too late to be registered. Node 2 takes the same number, archives its
-// timeline, and is lost.
+// A server takes over whose timeline cannot go on. Mostly node 3 is promoted too late to be
+// registered, and node 2 takes the same number, archives its timeline, and is lost.
 using PgRaft.Core.Failover;
 
 using Xunit;
@@ -73,6 +73,25 @@ public sealed class TakenTimelineScenarios
 
         cluster.UntilItWrites();
         Assert.Equal((3, 3), (cluster.Primary.Id, cluster.Primary.Server.Wal.Timeline));
+    }
+
+    // A recovery to the latest timeline would follow the second, and miss all later commits.
+    [Fact]
+    public void A_former_primary_does_not_continue_its_timeline_beside_a_later_one()
+    {
+        var cluster = new SimulatedCluster(seed: 1, mode: SyncMode.Async);
+        cluster[3].Priority = 0;
+        cluster[1].Freeze();
+        cluster.Until("it is replaced", () => cluster.State is { Primary: 2, IsSteady: true });
+        cluster.UntilItWrites();
+        cluster[2].Kill();
+        cluster[1].Thaw();
+        cluster.Run(10_000);
+
+        cluster.FailOverWithLoss();
+
+        cluster.UntilItWrites();
+        Assert.Equal((1, 3), (cluster.Primary.Id, cluster.Primary.Server.Wal.Timeline));
     }
 
     [Theory]
