@@ -205,14 +205,12 @@ public class GoldenTests
     }
 
     [Fact]
-    public void An_abandoned_timeline_is_stored_from_version_6_on()
+    public void A_state_with_the_section_of_an_abandoned_timeline_is_read()
     {
         Command.TryDecode(Golden("failover_logins_v5"), out var command);
         byte[] whole = [.. command.Value, .. Golden("abandoned_section_v6")];
 
         Assert.True(FailoverStateFormat.TryDecode(whole, out var state));
-        Assert.Equal(265, state.HighestTimeline);
-        Assert.Equal(whole, FailoverStateFormat.Encode(state));
         AssertGolden("failover_logins_v5", CommandEncoder.Failover(state, 5));
     }
 

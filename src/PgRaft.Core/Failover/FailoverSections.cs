@@ -9,7 +9,7 @@
 //   u8 8 | u8 count | u16 node_id…                                         read replicas
 //   u8 9 | i64 revision | 2 × (u16 bytes | UTF-8)                          login rules, since 5
 //   u8 10 | i64 revision | u16 count | record… | u8 count | event…         records, since 6
-//   u8 11 | i32 number                                                     abandoned, since 6
+//   u8 11 | i32 number                                                     read and ignored
 //   u8 12 | u8 marks of each event of section 4                            marks, since 6
 //   record text name | u16 bytes | UTF-8 value | i64 revision | i64 changed_ms
 //   event  i64 number | i64 at_ms | u8 kind | i64 epoch | u16 from | u16 to | u64 from_lsn
@@ -94,12 +94,6 @@ internal static class FailoverSections
             Write(bytes, state.Records);
         }
 
-        if (state.AbandonedTimeline > 0 && version >= DataVersions.WithRecords)
-        {
-            bytes.Byte(Abandoned);
-            bytes.Int32(state.AbandonedTimeline);
-        }
-
         WriteMarks(bytes, version >= DataVersions.WithRecords ? state.Events : []);
     }
 
@@ -129,8 +123,8 @@ internal static class FailoverSections
                 ? new(reader.Int64(1), reader.LongText(), reader.LongText())
                 : LoginRules.None,
             Records = reader.Skips(Records) ? ReadRecords(ref reader) : ClusterRecords.None,
-            AbandonedTimeline = reader.Skips(Abandoned) ? reader.Int32(1) : 0,
         };
+        _ = reader.Skips(Abandoned) ? reader.Int32(1) : 0;
         return hasEvents ? state with { Events = ReadMarks(ref reader, [.. state.Events]) } : state;
     }
 

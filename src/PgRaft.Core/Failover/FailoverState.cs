@@ -98,14 +98,6 @@ public sealed record FailoverState
     /// <summary>The timelines of all primaries so far.</summary>
     public required TimelineHistory History { get; init; }
 
-    /// <summary>The highest number of a timeline that was registered and then given up, if that is
-    /// above the history's; otherwise 0. That happens when an earlier primary is appointed again,
-    /// and continues its own timeline.</summary>
-    public int AbandonedTimeline { get; init; }
-
-    /// <summary>No member has archived a timeline with a higher number.</summary>
-    public int HighestTimeline => Math.Max(History.Newest.Number, AbandonedTimeline);
-
     /// <summary>Every quorum under which commits may have been acknowledged that only some members
     /// have. The last is the present one.</summary>
     public required IReadOnlyList<SyncQuorum> Quorums { get; init; }
@@ -210,7 +202,7 @@ public sealed record FailoverState
     /// <summary>Whether the archive may have another timeline under this one's number. That
     /// happens to a server whose promotion came too late to be registered.</summary>
     public bool HasTakenNumberOf(Timeline timeline) =>
-        timeline.Number <= HighestTimeline && !History.Timelines.Contains(timeline);
+        timeline.Number <= History.Newest.Number && !History.Timelines.Contains(timeline);
 
     /// <summary>Whether a primary may write on this timeline. The archive may have each registered
     /// one, and a recovery follows the highest number, so no earlier timeline is ever continued.
@@ -267,7 +259,6 @@ public sealed record FailoverState
         {
             Phase = EpochPhase.Running,
             History = line,
-            AbandonedTimeline = HighestTimeline > line.Newest.Number ? HighestTimeline : 0,
             Next = null,
         };
 

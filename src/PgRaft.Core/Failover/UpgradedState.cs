@@ -34,7 +34,6 @@ public sealed record UpgradedState(int NodeId, ulong SystemId, string Cause, lon
         History = SystemId == old.SystemId
             ? old.History
             : new TimelineHistory(new Timeline(1, long.MinValue + NodeId, 0)),
-        AbandonedTimeline = SystemId == old.SystemId ? old.AbandonedTimeline : 0,
         Resumptions = SystemId == old.SystemId ? old.Resumptions : [],
         Primary = NodeId,
         Successor = 0,

@@ -83,7 +83,7 @@ internal sealed class LocalServer(
                         ? options.ConnInfoOf(host, port, selfId, role.Epoch, role.FedFor)
                         : ""),
                 MemberOrder.SetTokens(var tokens) => database.SetTokensAsync(tokens),
-                MemberOrder.Promote(var timeline) => PromoteAsync(state!, timeline),
+                MemberOrder.Promote(var timeline) => PromoteAsync(state!.History, timeline),
                 MemberOrder.EndSessions => database.EndSessionsAsync(),
                 MemberOrder.KeepSessions => database.KeepSessionsAsync(),
                 MemberOrder.EndKeptSessions(var most) => database.EndKeptSessionsAsync(most),
@@ -158,10 +158,9 @@ internal sealed class LocalServer(
         return Task.CompletedTask;
     }
 
-    private Task<ServerState> PromoteAsync(FailoverState state, int timeline)
+    private Task<ServerState> PromoteAsync(TimelineHistory registered, int timeline)
     {
-        TimelineFiles.ReserveNumbers(
-            databaseDirectory, state.History, timeline, state.HighestTimeline, _version);
+        TimelineFiles.ReserveNumbers(databaseDirectory, registered, timeline, _version);
         return database.PromoteAsync();
     }
 

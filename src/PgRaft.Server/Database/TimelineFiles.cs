@@ -77,10 +77,9 @@ internal static class TimelineFiles
     /// <param name="registered">The cluster's timelines.</param>
     /// <param name="own">The server's timeline. PostgreSQL takes the first free number above it.
     /// </param>
-    /// <param name="highest">See <see cref="FailoverState.HighestTimeline"/>.</param>
     /// <param name="version">PostgreSQL's server_version_num.</param>
     public static void ReserveNumbers(
-        string databaseDirectory, TimelineHistory registered, int own, int highest, int version)
+        string databaseDirectory, TimelineHistory registered, int own, int version)
     {
         string SkippedOf(int number) => $"{PathOf(databaseDirectory, number)}.skipped";
         bool IsFree(int number) => !DurableFile.Exists(PathOf(databaseDirectory, number));
@@ -97,7 +96,7 @@ internal static class TimelineFiles
         }
 
         for (int number = own + 1;
-            number <= highest || DurableFile.Exists(SkippedOf(number)); number++)
+            number <= registered.Newest.Number || DurableFile.Exists(SkippedOf(number)); number++)
         {
             if (IsFree(number))
             {

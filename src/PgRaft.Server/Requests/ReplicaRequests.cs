@@ -77,7 +77,5 @@ internal sealed class ReplicaRequests(IRaftNode node, DatabaseLeader leader, Dat
         && (report.RecordsRevision is null || report.RecordsRevision == state.Records.Revision);
 
     private static FailoverState ReadableBy(DatabaseReport report, FailoverState state) =>
-        report.RecordsRevision is null
-            ? state with { Records = ClusterRecords.None, AbandonedTimeline = 0 }
-            : state;
+        report.RecordsRevision is null ? state with { Records = ClusterRecords.None } : state;
 }

@@ -48,19 +48,6 @@ public sealed class FailoverStateTests
     }
 
     [Fact]
-    public void The_number_of_a_timeline_that_was_given_up_stays_taken()
-    {
-        static FailoverState Next(FailoverState state, params Timeline[] later) => state
-            .Ended(state.Epoch).Appointed(state.Epoch + 1, state.Quorums[0])
-            .Registered(state.Epoch + 1, new([First.History.Newest, .. later]));
-
-        var resumed = Next(Next(Next(First, new Timeline(2, 2, 60))));
-
-        Assert.Equal((1, 2), (resumed.History.Newest.Number, resumed.HighestTimeline));
-        Assert.Equal(0, Next(resumed, new Timeline(3, 5, 70)).AbandonedTimeline);
-    }
-
-    [Fact]
     public void What_is_no_state_changes_nothing()
     {
         byte[] command = CommandEncoder.Failover(First, DataVersions.Newest);

@@ -31,7 +31,7 @@ public sealed class TimelineFilesTests : IDisposable
     {
         File.WriteAllText(Path.Combine(Wal, "00000002.history"), Second);
 
-        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, highest: 4, 180000);
+        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, 180000);
 
         Assert.Equal(
             "00000002.history 00000003.history 00000004.history 00000004.history.skipped",
@@ -45,7 +45,7 @@ public sealed class TimelineFilesTests : IDisposable
     {
         File.WriteAllText(Path.Combine(Wal, "00000002.history"), "1\t0/2000000\tby hand\n");
 
-        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, highest: 4, 180000);
+        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, 180000);
 
         Assert.Equal($"1\t0/3000060\t{Reason}\n\n2\t1/A0000D8\t{Reason}\n", SkippedHistory());
     }
@@ -53,7 +53,7 @@ public sealed class TimelineFilesTests : IDisposable
     [Fact]
     public void From_19_on_a_history_has_positions_with_eight_digits()
     {
-        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, highest: 4, 190000);
+        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, 190000);
 
         Assert.Equal($"1\t0/03000060\t{Reason}\n\n2\t1/0A0000D8\t{Reason}\n", SkippedHistory());
     }
@@ -63,7 +63,7 @@ public sealed class TimelineFilesTests : IDisposable
     {
         File.WriteAllText(Path.Combine(Wal, "00000004.history"), Second);
 
-        TimelineFiles.ReserveNumbers(_directory, Registered, own: 4, highest: 4, 180000);
+        TimelineFiles.ReserveNumbers(_directory, Registered, own: 4, 180000);
 
         Assert.Equal(["00000004.history"], Names);
     }
@@ -75,7 +75,7 @@ public sealed class TimelineFilesTests : IDisposable
         File.WriteAllText(Path.Combine(Wal, "00000004.history"), Second);
         File.WriteAllText(Path.Combine(Wal, "00000005.history.skipped"), Second);
 
-        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, highest: 4, 180000);
+        TimelineFiles.ReserveNumbers(_directory, Registered, own: 2, 180000);
 
         Assert.Equal(
             "00000003.history 00000004.history 00000005.history 00000005.history.skipped",

@@ -371,7 +371,7 @@ internal sealed class Node
             case MemberOrder.Promote:
                 Server.Promote(
                     _clock.Chance(_cluster.SlowPromotionPercent) ? 5000 : 150,
-                    State!.HighestTimeline);
+                    State!.History.Newest.Number);
                 break;
             case MemberOrder.Drain:
                 Hardware.IsDraining = true;
