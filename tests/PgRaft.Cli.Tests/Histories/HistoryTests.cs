@@ -141,7 +141,12 @@ public sealed class HistoryTests : BackupTest
         await lost.CrashAsync();
 
         await Command.TryRunAsync("kill", ["-CONT", former.Pid, .. all]);
-        await former.AwaitAsync(0, "is the primary", "failover", "--accept-loss");
+        await Poll.UntilAsync(
+            "no server has all commits", () => former.TryRunAsync(["status"]),
+            result => result.Output.Contains("no reachable standby"), TimeSpan.FromSeconds(90));
+
+        // The end of the epoch may end this command's session, so its outcome is not asked for.
+        await former.TryRunAsync(["failover", "--accept-loss"]);
         await InsertAsync(former, 3);
         await ArchiveAsync(former);
         await AwaitHeartbeatAsync(former);

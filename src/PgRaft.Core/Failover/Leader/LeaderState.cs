@@ -271,9 +271,13 @@ public sealed class LeaderState
     private LeaderOrder Next(FailoverState state, ClusterView cluster, long nowMs)
     {
         var primary = Reports[state.Primary]?.Report;
+
+        // A worker that has just started may not know the later timelines yet. A member of release
+        // 1.3 knows them, and offers its own all the same.
         if (state.Phase == EpochPhase.Promoting && primary is
             { Role: ServerRole.Primary, History: { } history } && primary.Epoch == state.Epoch
             && MemberReports.IsOurs(state, primary)
+            && (state.MayContinue(primary.Timeline) || primary.Revision >= state.Revision)
             && LeaderDecision.ArePermitsOver(state, Observe(state, cluster, nowMs)))
         {
             return LeaderOrder.Propose(

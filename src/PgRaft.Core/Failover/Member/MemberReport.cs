@@ -19,7 +19,7 @@ public static class MemberReport
     private const ulong MostIncompleteBytes = 64 * 1024;
 
     /// <summary>The basic report, to which MemberState adds what depends on its steps.</summary>
-    public static DatabaseReport Of(int nodeId, in MemberInput input)
+    public static DatabaseReport Of(int nodeId, in MemberInput input, DatabaseAnswer? answer = null)
     {
         var (state, server, record) = (input.State, input.Server, input.Record);
         var history = server.Role == ServerRole.Starting ? null : HistoryOf(nodeId, server, record);
@@ -30,7 +30,7 @@ public static class MemberReport
         bool mayBeRegistered = server.Role == ServerRole.Primary
             && (record is null || record.History.Contains(history!.Newest))
             && (state is null || (state.Phase != EpochPhase.Running && record?.RestartedLsn == 0
-                && record.IsCompared(state) && state.MayContinue(history!.Newest)));
+                && record.IsCompared(state) && MayRegister(state, history!.Newest, answer)));
         return new DatabaseReport
         {
             NodeId = nodeId,
@@ -84,6 +84,14 @@ public static class MemberReport
     /// <summary>All that a witness has to say.</summary>
     public static DatabaseReport OfWitness(int nodeId, FailoverState? state, string? zone) =>
         new() { NodeId = nodeId, Revision = state?.Revision ?? 0, Zone = zone, IsWitness = true };
+
+    /// <summary>Whether an appointed primary may keep its timeline. A leader of release 1.3 would
+    /// not appoint a former primary again after its restart, because it forgets an accepted loss.
+    /// </summary>
+    internal static bool MayRegister(
+        FailoverState state, Timeline timeline, DatabaseAnswer? answer) =>
+        state.MayContinue(timeline)
+        || (answer?.Status is { Code: null } && !state.HasTakenNumberOf(timeline));
 
     // A leader of release 1.3, whose status has no code, knows nothing of archives. It shows what a
     // member waits for.

@@ -332,7 +332,7 @@ public sealed class MemberState
             _standby.Feeding?.Reset();
         }
 
-        var plain = MemberReport.Of(_selfId, input);
+        var plain = MemberReport.Of(_selfId, input, Answer);
         bool isRestartedPrimary = plain.IsRestarted && state?.Primary == _selfId;
         bool isCandidate = _move.Note is null && !isHeld
             && server is { Role: not ServerRole.Starting, IsEnding: false, IsIncomplete: false }

@@ -32,8 +32,9 @@ internal readonly record struct Turn(
     /// <summary>See <see cref="FailoverState.HasTakenNumberOf"/>.</summary>
     public bool IsOnTakenNumber => IsTimelineRecorded && State.HasTakenNumberOf(History.Newest);
 
-    /// <summary>See <see cref="FailoverState.MayContinue"/>.</summary>
-    public bool NeedsNewTimeline => IsTimelineRecorded && !State.MayContinue(History.Newest);
+    /// <summary>See <see cref="MemberReport.MayRegister"/>.</summary>
+    public bool NeedsNewTimeline =>
+        IsTimelineRecorded && !MemberReport.MayRegister(State, History.Newest, Answer);
 
     // A timeline that a standby has just reached through the archive has no known origin.
     private bool IsTimelineRecorded => Record.History.Contains(History.Newest);

@@ -76,22 +76,49 @@ public sealed class TakenTimelineScenarios
     }
 
     // A recovery to the latest timeline would follow the second, and miss all later commits.
-    [Fact]
-    public void A_former_primary_does_not_continue_its_timeline_beside_a_later_one()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_former_primary_does_not_continue_its_timeline_beside_a_later_one(bool restarts)
     {
-        var cluster = new SimulatedCluster(seed: 1, mode: SyncMode.Async);
-        cluster[3].Priority = 0;
-        cluster[1].Freeze();
-        cluster.Until("it is replaced", () => cluster.State is { Primary: 2, IsSteady: true });
-        cluster.UntilItWrites();
-        cluster[2].Kill();
-        cluster[1].Thaw();
-        cluster.Run(10_000);
+        var cluster = LoseTheSuccessor(restarts);
 
         cluster.FailOverWithLoss();
 
         cluster.UntilItWrites();
         Assert.Equal((1, 3), (cluster.Primary.Id, cluster.Primary.Server.Wal.Timeline));
+    }
+
+    // The second is how a member of release 1.3 reports.
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(0, true)]
+    public void An_earlier_timeline_is_not_registered_for_a_worker_with_an_old_state(
+        int revisionsBehind, bool isRegistered)
+    {
+        var (state, input) = AppointTheFormerPrimary();
+        var view = new ClusterView(state, [1, 2, 3], DataVersions.Newest, 0);
+        var leader = new LeaderState(3, new PrimaryContact(), state, 0);
+        var report = MemberReport.Of(1, input with { State = null });
+
+        leader.OnReport(report with { Revision = state.Revision - revisionsBehind }, view, 60_000);
+
+        Assert.Equal(isRegistered, leader.Step(view, 60_000).Proposal?.Phase == EpochPhase.Running);
+    }
+
+    [Theory]
+    [InlineData(ReasonCodes.NoCandidate, false)]
+    [InlineData(null, true)]
+    public void Only_a_leader_of_release_1_3_is_offered_an_earlier_timeline(
+        string? code, bool isOffered)
+    {
+        var (_, input) = AppointTheFormerPrimary();
+        var answer = new DatabaseAnswer
+        {
+            Status = new(DatabaseState.NoPrimary, "") { Code = code },
+        };
+
+        Assert.Equal(isOffered, MemberReport.Of(1, input, answer).History is not null);
     }
 
     [Theory]
@@ -107,6 +134,33 @@ public sealed class TakenTimelineScenarios
         ];
 
         Assert.Equal(first, Succession.Rank(state, servers, m => (ulong)m.NodeId).First().NodeId);
+    }
+
+    private static (FailoverState, MemberInput) AppointTheFormerPrimary()
+    {
+        var cluster = LoseTheSuccessor(restarts: false);
+        cluster.FailOverWithLoss();
+        cluster.Until("it is appointed", () => cluster.State!.Phase == EpochPhase.Promoting);
+        var (state, node) = (cluster.State!, cluster[1]);
+        return (state, new(state, node.Server.GetState(), node.Record, [1, 2, 3], default));
+    }
+
+    // Node 1 is still a primary on timeline 1. The standby has followed timeline 2, and may not be
+    // promoted.
+    private static SimulatedCluster LoseTheSuccessor(bool restarts)
+    {
+        var cluster = new SimulatedCluster(seed: 1);
+        (restarts ? (Action)cluster[1].Kill : () => cluster[1].Freeze())();
+        cluster.Until("it is replaced", () => cluster.State is { Primary: > 1, IsSteady: true });
+        cluster.UntilItWrites();
+        cluster[2].Priority = cluster[3].Priority = 0;
+        cluster.Run(2000);
+        cluster.Primary.Kill();
+        cluster.Run(10_000);
+        (restarts ? (Action)cluster[1].Start : cluster[1].Thaw)();
+        Assert.False(cluster.WritesWithin(10_000));
+        Assert.Equal(ServerRole.Primary, cluster[1].Server.Role);
+        return cluster;
     }
 
     private static SimulatedCluster StartAndLoseTheRival()
