@@ -2,7 +2,7 @@
 // its link loses packets, flaps or works one way.
 //
 // Why it is hard: a frozen file system outlives the run, and its processes cannot be killed. So a
-// shell in a session of its own holds each fault, and ends it when its input closes, however this
+// script in a session of its own holds each fault, and ends it when its input closes, however this
 // process has ended.
 // Threading: one task. Failure: a fault that does not begin, or does not last, throws.
 using System.Diagnostics;
@@ -28,6 +28,24 @@ internal sealed class GreyFault : IAsyncDisposable
             eval "$1" || exit
         done
         eval "$2"
+        """;
+
+    // A shell would start three programs between two freezes. On a busy machine the disk would
+    // work for a fifth of the time or more, which is a milder fault than the tests expect.
+    private const string SlowDiskHolder = """
+        $SIG{$_} = 'IGNORE' for qw(TERM INT HUP PIPE);
+        my ($FIFREEZE, $FITHAW) = (0xC0045877, 0xC0045878);
+        sub lasts { select(my $input = "\1", undef, undef, shift) == 0 }
+        system('mountpoint', '-q', $ARGV[0]) == 0 or die "$ARGV[0] is not mounted\n";
+        open(my $disk, '<', $ARGV[0]) or die "open: $!\n";
+        ioctl($disk, $FIFREEZE, 0) or die "freeze: $!\n";
+        syswrite(STDOUT, "begun\n");
+        while (lasts(0.9)) {
+            ioctl($disk, $FITHAW, 0) or die "thaw: $!\n";
+            lasts(0.01) or exit;
+            ioctl($disk, $FIFREEZE, 0) or die "freeze: $!\n";
+        }
+        ioctl($disk, $FITHAW, 0) or die "thaw: $!\n";
         """;
 
     // Without the first command, a disk that is gone would stand for the machine's own.
@@ -99,7 +117,7 @@ internal sealed class GreyFault : IAsyncDisposable
     private Task HarmDiskAsync(string how, TestServer server, LoopDisk disk) => how switch
     {
         "hangs" => HoldAsync(server, disk.Path, Freeze, Thaw),
-        "slow" => HoldAsync(server, disk.Path, Freeze, Thaw, "0.9", "0.01"),
+        "slow" => StartHolderAsync(server, "perl", "-e", SlowDiskHolder, disk.Path),
         "fails" => Task.Run(disk.ShutDown),
         _ => Command.RunAsync("mount", "-o", "remount,abort", disk.Path),
     };
@@ -115,17 +133,16 @@ internal sealed class GreyFault : IAsyncDisposable
         _ => HoldAsync(server, how, $"drop '{In} -s {hosts.Network!.OwnAddress}'", "drop"),
     };
 
-    private async Task HoldAsync(
+    private Task HoldAsync(
         TestServer server, string subject, string begin, string end, string with = Day,
-        string without = "0.01")
+        string without = "0.01") =>
+        StartHolderAsync(server, "bash", "-c", Holder, subject, begin, end, with, without);
+
+    private async Task StartHolderAsync(TestServer server, params string[] command)
     {
         string network = ServerPlace.FileOf(server.Place.NetworkNamespace!);
         var holder = Process.Start(new ProcessStartInfo(
-            "setsid",
-            [
-                "nsenter", $"--net={network}", "bash", "-c", Holder, subject, begin, end, with,
-                without,
-            ])
+            "setsid", ["nsenter", $"--net={network}", .. command])
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
@@ -145,7 +162,8 @@ internal sealed class GreyFault : IAsyncDisposable
         });
         if (await holder.StandardOutput.ReadLineAsync().WaitAsync(Command.Deadline) is null)
         {
-            throw new InvalidOperationException($"\"{begin}\" has failed");
+            throw new InvalidOperationException(
+                $"a fault has not begun on node {server.NodeId}");
         }
     }
 }
