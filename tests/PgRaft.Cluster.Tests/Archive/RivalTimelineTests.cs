@@ -15,8 +15,8 @@ public sealed class RivalTimelineTests : ServerTest
     private readonly WalArchive _archive = new();
 
     // No standby gets anything of it, and its primary archives nothing before it is lost. The old
-    // primary has to be a standby by then, or it could be appointed again and continue timeline 1.
-    // It cannot be rewound, so it must write no WAL after the fork.
+    // primary is a standby by then; HistoryTests has the case in which it is not. It cannot be
+    // rewound, so it must write no WAL after the fork.
     [Fact]
     [Trait("Category", "versions")]
     public async Task A_timeline_that_the_cluster_has_abandoned_keeps_its_number()
