@@ -145,6 +145,13 @@ public sealed class GreyFaultTests
             await Task.WhenAll(cluster.Servers.Servers.Select(s => hosts.FlushAsync(s.NodeId)));
             await cluster.PauseFailoverAsync("NULL");
 
+            // The primary now hands Raft leadership over. A fault that began meanwhile would meet
+            // an election, which needs working disks and links.
+            var primary = await cluster.SettledAsync(Patience);
+            await Poll.UntilAsync(
+                "a standby is the Raft leader", () => cluster.Servers.LeaderAsync(Patience),
+                leader => leader != primary, Patience);
+
             await harm(new(kind, hosts, cluster, await cluster.SettledAsync(Patience), load));
 
             await cluster.SettledAsync(Patience);
