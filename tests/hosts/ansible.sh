@@ -331,7 +331,6 @@ step_the_members_are_updated_under_load()
 # The witness cannot follow at first, so the second run has to continue.
 step_the_major_version_is_upgraded_under_load()
 {
-    [ "$FIRST_MAJOR" != "$MAJOR" ] || return 0
     run 1 'pgraft switchover --to 10.0.1.11'
     drop_column_options
     run 1 'pgraft switchover --to 10.0.1.12'

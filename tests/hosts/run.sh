@@ -82,6 +82,7 @@ run_life()
     local step has_failed=
     local -n steps=$1
     for step in "${steps[@]}"; do
+        [[ $step != *major_version* ]] || choose_old_release || continue
         if [ -n "$has_failed" ]; then
             skipped+=1
         else
