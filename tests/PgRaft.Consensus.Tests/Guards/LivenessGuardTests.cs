@@ -1,6 +1,7 @@
 // Clusters that would have stopped for good, although a majority was up and connected.
 //
 // Threading: one cluster a test. Failure: the deadline of a wait, with every node's state.
+using System.Diagnostics;
 using DotNext.Net.Cluster.Consensus.Raft;
 using PgRaft.Consensus.Storage;
 using PgRaft.Consensus.Tests.Cluster;
@@ -99,11 +100,13 @@ public sealed class LivenessGuardTests
     }
 
     [Fact]
-    public async Task Leadership_given_up_by_a_call_that_is_cancelled_is_taken_by_another()
+    public async Task Leadership_given_up_by_a_call_that_is_cancelled_is_taken_in_a_later_term()
     {
         await using var cluster = await TestCluster.FoundAsync(
             3, electionTimeout: TestCluster.ElectionTimeoutMs);
         var leader = await cluster.LeaderAsync();
+        long term = leader.Node.Status.Term;
+        var clock = Stopwatch.StartNew();
         using var cancel = new CancellationTokenSource();
         ((LoggerFactoryForTests)cluster.Loggers).Heard = e =>
         {
@@ -117,10 +120,20 @@ public sealed class LivenessGuardTests
             () => leader.Node.YieldLeadershipAsync(cancel.Token));
 
         Assert.Equal(StatusCode.TimedOut, error.Code);
-        var next = await cluster.LeaderAsync(otherThan: leader);
-        await next.PutAsync("after", "the yield", TestCluster.Limit);
         await cluster.UntilAsync(
-            () => leader.Node.Status.Role == NodeRole.Follower, "the old leader to follow");
+            () => cluster.Nodes.Any(n => LeadsAfter(n, term)), "a leader of a later term");
+
+        // The old leader does not campaign for four election timeouts. If the others have elected
+        // nobody by then, as after a split vote, it may win again.
+        Assert.False(
+            LeadsAfter(leader, term)
+                && clock.ElapsedMilliseconds < 3 * TestCluster.ElectionTimeoutMs,
+            "The old leader has left the others no time.");
+        await cluster.PutAsync("after", "the yield");
+        await cluster.AgreeAsync();
+
+        static bool LeadsAfter(TestNode node, long term) =>
+            node.Node.Status is { Role: NodeRole.Leader } status && status.Term > term;
     }
 
     // Elected with an entry that never left, then overtaken by a leader with a shorter log: the
