@@ -141,7 +141,11 @@ public sealed class HostRulesTests : ServerTest
         IsAbout(failures[1] - failures[0], RestartTime);
         IsAbout(failures[2] - failures[1], FirstHold + RestartTime);
 
-        await Poll.UntilAsync("the fourth worker waits", () => server.WorkerPid != 0);
+        await Poll.UntilAsync("the fourth worker waits", async () =>
+        {
+            await WakePostmasterAsync(server);
+            return server.WorkerPid != 0;
+        });
         await server.ReloadAsync();
         failures = await FailuresAsync(server, 4);
         IsNotHeld(failures[3] - failures[2]);
@@ -246,14 +250,22 @@ public sealed class HostRulesTests : ServerTest
     {
         var found = await Poll.UntilAsync(
             $"{count} failed starts",
-            () => Task.FromResult(Regex.Matches(
-                server.Log(),
-                @"^\S+ (\S+) .*FATAL: .*the cluster worker failed", RegexOptions.Multiline)),
+            async () =>
+            {
+                await WakePostmasterAsync(server);
+                return Regex.Matches(
+                    server.Log(),
+                    @"^\S+ (\S+) .*FATAL: .*the cluster worker failed", RegexOptions.Multiline);
+            },
             failures => failures.Count >= count,
             Patience);
         return [.. found.Select(
             f => TimeSpan.Parse(f.Groups[1].Value, CultureInfo.InvariantCulture))];
     }
+
+    // Before 16, a postmaster can sleep through the time to start a worker again, until a client
+    // connects (architecture.md).
+    private static Task WakePostmasterAsync(TestServer server) => server.ExecuteAsync("SELECT 1");
 
     // A worker inherits the postmaster's limits.
     private static async Task RestartWorkerWithAsync(TestServer server, string limit)
