@@ -44,11 +44,6 @@ public sealed class OutageTests : ProgramTest
         try
         {
             await first.AwaitAsync(4, "No majority answers", "status");
-
-            // The primary would end the check's session with all others (limits.md).
-            await Poll.UntilAsync(
-                "the primary has ended its sessions",
-                () => File.ReadAllText($"{first.Root}/log").Contains("and ends its sessions"));
             var watch = Stopwatch.StartNew();
 
             await first.ExpectAsync(4, "node 3: unknown: server: it was not checked", "check");

@@ -165,6 +165,34 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         return session;
     }
 
+    /// <summary>Asks questions that change nothing. A primary that loses its permit ends its
+    /// sessions, so the questions are asked once more if theirs is lost.</summary>
+    /// <param name="ask">It must print no result. It may take an error for an answer.</param>
+    public T Diagnose<T>(Func<Session, T> ask)
+    {
+        for (bool isLast = false; ; isLast = true)
+        {
+            using var session = Open(isDiagnosis: true);
+            try
+            {
+                var answer = ask(session);
+                if (isLast || !session.IsLost)
+                {
+                    return answer;
+                }
+            }
+            catch (CommandException e) when (session.IsLost)
+            {
+                if (isLast)
+                {
+                    throw new CommandException(
+                        ExitCode.Unavailable, $"the session on {session.Server} was lost twice",
+                        SeeStatus, e.Detail);
+                }
+            }
+        }
+    }
+
     /// <summary>Opens a session for a call that changes the cluster.</summary>
     public Session OpenForOrder() => ForOrder(Open());
 

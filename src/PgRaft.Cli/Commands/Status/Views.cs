@@ -59,36 +59,17 @@ internal sealed class Views(ClusterAccess cluster, Output output)
                     o.setting || ',' || current_setting('shared_preload_libraries'), ' "', ''), ',')
         """;
 
+    private const string Changes = """
+        SELECT number, at, kind, epoch, from_node, to_node, cause, ordered_by, from_lsn, to_lsn,
+            extract(epoch FROM pause)::float8 AS pause_seconds
+        FROM pgraft.failover_history ORDER BY number
+        """;
+
     /// <param name="ofFiles">A finding from this host's files. It is shown even if no server
     /// answers.</param>
     public ExitCode Check(JsonObject? ofFiles)
     {
-        using var session = OpenOrTell(ofFiles);
-        var result = session.Row("""
-            SELECT state, takes_writes, reason, to_json(d) ->> 'reason_code' AS reason_code
-            FROM pgraft.database d
-            """);
-        RestoreReason.Apply(result, cluster.Server);
-        PoolerReport.Qualify(result, cluster, session);
-        if (SummaryRow.Of(result).State == "healthy")
-        {
-            BackupReport.Qualify(result, BackupState.Read(session));
-        }
-
-        string[] advice = session.Setting("data_checksums") == "off" ? [NoChecksums] : [];
-        var (servers, logins) = (ServersOf(session).ToArray(), new LoginComparison());
-        JsonNode[] findings =
-        [
-            .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
-            .. StopUnit.Of(cluster.Server)?.Finding() is { } ofUnit ? (JsonNode[])[ofUnit] : [],
-            .. MemoryLimit.FindingsOf(cluster.Server),
-            .. PoolerReport.FindingsOf(cluster, session),
-            .. PoolerRoles.FindingsOf(session),
-            .. SummaryRow.Of(result).TakesWrites == true ? Fulfilled.FindingsOf(session) : [],
-            .. FindingsOfAll(servers, session, logins),
-            .. logins.Findings(
-                servers.FirstOrDefault(m => m.Role == "primary")?.NodeId),
-        ];
+        var (result, findings, advice) = ExamineOrTell(ofFiles);
         QualifyByDamage(result, findings);
         result["findings"] = new JsonArray(findings);
         result["advice"] = new JsonArray([.. advice.Select(text => (JsonNode)text)]);
@@ -110,13 +91,9 @@ internal sealed class Views(ClusterAccess cluster, Output output)
 
     public ExitCode History()
     {
-        using var session = cluster.Open(isDiagnosis: true);
-        var changes = session.Rows("""
-            SELECT number, at, kind, epoch, from_node, to_node, cause, ordered_by, from_lsn, to_lsn,
-                extract(epoch FROM pause)::float8 AS pause_seconds
-            FROM pgraft.failover_history ORDER BY number
-            """);
-        if (session.ReadHealth().Quorum != true)
+        var (changes, health) =
+            cluster.Diagnose(session => (session.Rows(Changes), session.ReadHealth()));
+        if (health.Quorum != true)
         {
             output.Step("Warning", "this member hears no leader, so recent changes may be missing");
         }
@@ -162,16 +139,46 @@ internal sealed class Views(ClusterAccess cluster, Output output)
 
     private static bool IsSilent(MemberRow member) => member.Role == "unknown";
 
-    private Session OpenOrTell(JsonObject? finding)
+    private Examination ExamineOrTell(JsonObject? finding)
     {
         try
         {
-            return cluster.Open(isDiagnosis: true);
+            return cluster.Diagnose(session => Examine(session, finding));
         }
         catch (CommandException e) when ((string?)finding?["severity"] == "critical")
         {
             throw e.With(e.Code, $"{finding["name"]}: {finding["finding"]}. {finding["advice"]}");
         }
+    }
+
+    private Examination Examine(Session session, JsonObject? ofFiles)
+    {
+        var result = session.Row("""
+            SELECT state, takes_writes, reason, to_json(d) ->> 'reason_code' AS reason_code
+            FROM pgraft.database d
+            """);
+        RestoreReason.Apply(result, cluster.Server);
+        PoolerReport.Qualify(result, cluster, session);
+        if (SummaryRow.Of(result).State == "healthy")
+        {
+            BackupReport.Qualify(result, BackupState.Read(session));
+        }
+
+        string[] advice = session.Setting("data_checksums") == "off" ? [NoChecksums] : [];
+        var (servers, logins) = (ServersOf(session).ToArray(), new LoginComparison());
+        JsonNode[] findings =
+        [
+            .. ofFiles is null ? [] : (JsonNode[])[ofFiles],
+            .. StopUnit.Of(cluster.Server)?.Finding() is { } ofUnit ? (JsonNode[])[ofUnit] : [],
+            .. MemoryLimit.FindingsOf(cluster.Server),
+            .. PoolerReport.FindingsOf(cluster, session),
+            .. PoolerRoles.FindingsOf(session),
+            .. SummaryRow.Of(result).TakesWrites == true ? Fulfilled.FindingsOf(session) : [],
+            .. FindingsOfAll(servers, session, logins),
+            .. logins.Findings(
+                servers.FirstOrDefault(m => m.Role == "primary")?.NodeId),
+        ];
+        return new(result, findings, advice);
     }
 
     private IEnumerable<MemberRow> ServersOf(Session session) =>
@@ -279,4 +286,6 @@ internal sealed class Views(ClusterAccess cluster, Output output)
             ? "pgraft's package is missing on its host. Install it before that server restarts."
             : "Start its server, or run \"pgraft check\" on its host. If that is lost "
                 + $"permanently, run \"pgraft remove {id}\", and have another join.";
+
+    private sealed record Examination(JsonObject Database, JsonNode[] Findings, string[] Advice);
 }
