@@ -4,8 +4,9 @@
 #
 # On failure: each function ends non-zero, and begins again the next time.
 
-readonly NODE_DRIVERS=(pg@8.23.1 pg-copy-streams@7.0.0 postgres@4.2.0)
-readonly NODE_FRAMEWORKS=(pg@8.23.1 knex@3.3.0 graphile-worker@0.16.6)
+readonly NODE_MAJOR=26
+readonly NODE_DRIVERS=(pg@8.23.1 pg-copy-streams@7.0.0 postgres@4.4.0)
+readonly NODE_FRAMEWORKS=(pg@8.23.1 knex@3.3.0 graphile-worker@0.18.1)
 
 # Debian 12 has no pgx, and an asyncpg that cannot ask for the primary.  Go is large and pgx must be
 # compiled, so only the long tests use these.
@@ -16,6 +17,10 @@ fetch_from_npm()
 {
     local target=$1
     shift
+    if ! node -e "process.exit(+(parseInt(process.versions.node) < $NODE_MAJOR))" 2>/dev/null; then
+        say "setup: the drivers are tested with Node.js $NODE_MAJOR or later; install it, for example from conda-forge"
+        return 1
+    fi
     [ "$(cat "$target/complete" 2>/dev/null)" != "$*" ] || return 0
     say "setup: fetching into $target: $*"
     mkdir -p "$target" &&

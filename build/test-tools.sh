@@ -64,7 +64,6 @@ packages_missing()
         [ -x /usr/bin/python3 ] || printf 'python3\n'
         /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || printf 'python3-psycopg2\n'
         [ -d /usr/lib/python3/dist-packages/sqlalchemy ] || printf 'python3-sqlalchemy\n'
-        command -v npm >/dev/null || printf 'npm\n'
         command -v curl >/dev/null || printf 'curl\n'
         command -v socat >/dev/null || printf 'socat\n'
         extensions_missing

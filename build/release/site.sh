@@ -4,8 +4,8 @@
 # The pages are written for GitHub's Markdown, so a copy of them is adapted to that of MkDocs.  The
 # site loads nothing from another host: the theme would fetch Mermaid from one, unless the page has it.
 
-readonly MERMAID=mermaid@11.17.2
-readonly MERMAID_SHA256=6ad2f42c3fc26bbf9e45cbb6d11898972573ea52b33a5f4ff51952899f950ffd
+readonly MERMAID=mermaid@13.0.0
+readonly MERMAID_SHA256=b53f1c4cf2da9c6c17fc1f09c47e5468a53df95b946bf971de53fcd675e0400f
 readonly MERMAID_ARCHIVE=$PGRAFT_ROOT/artifacts/tools/${MERMAID/@/-}.tgz
 
 fetch_site_tools()
