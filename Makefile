@@ -291,7 +291,7 @@ fault-runs: check-dotnet ## seeded fault runs in one process (RUNS=100 SEED=1 SI
 	PGRAFT_FAULT_RUNS=$(or $(RUNS),100) PGRAFT_FAULT_SEED=$(or $(SEED),1) \
 	  PGRAFT_FAULT_SIZE=$(or $(SIZE),0) PGRAFT_FAULT_AT_ONCE=$(or $(AT_ONCE),2) \
 	  PGRAFT_FAULT_KEEP=$(ARTIFACTS)/fault-runs PGRAFT_FAULT_KEEP_ALL=$(or $(KEEP),0) \
-	  $(TOP)/tests/PgRaft.Consensus.Tests/bin/Release/net10.0/PgRaft.Consensus.Tests \
+	  $(TOP)/tests/PgRaft.Consensus.Tests/bin/Release/net11.0/PgRaft.Consensus.Tests \
 	  -noLogo -noColor -explicit only -method '*.FaultTests.Many_runs'
 
 chaos: ## real servers under faults (SECONDS=60 SEED=random NODES=3 OPTIONS=--keep-history and others)

@@ -24,7 +24,7 @@ main()
     fi
     say "chaos: building"
     dotnet build "$project" -c Release --nologo -v q >&2 || exit 2
-    "$project/bin/Release/net10.0/PgRaft.Chaos" "$@" || status=$?
+    "$project/bin/Release/net11.0/PgRaft.Chaos" "$@" || status=$?
     exit "$status"
 }
 

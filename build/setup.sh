@@ -14,7 +14,7 @@
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 . "$PGRAFT_ROOT/build/apt.sh"
 
-readonly DOTNET_MAJOR=10
+readonly DOTNET_MAJOR=11
 readonly DOTNET_TREE=$PGRAFT_ROOT/artifacts/dotnet
 readonly DOTNET_MIRROR=${PGRAFT_DOTNET_MIRROR:-https://builds.dotnet.microsoft.com/dotnet/Sdk}
 readonly PG_OLDEST=14

@@ -23,13 +23,15 @@ has_commit()
     git -C "$PGRAFT_ROOT" cat-file -e "$COMMIT^{commit}" 2>/dev/null
 }
 
-# Only what its Makefile needs to build and install.  A tree that is there is whole.
+# Only what its Makefile needs to build and install.  A tree that is there is whole.  Without its
+# global.json it is built by today's SDK, for the older runtime that it names.
 unpack()
 {
     [ ! -d "$TREE" ] || return 0
     rm -rf -- "$PGRAFT_ROOT/artifacts/previous"
     mkdir -p "$TREE.new"
-    git -C "$PGRAFT_ROOT" archive "$COMMIT" -- . ':!tests' ':!docs' ':!docker' | tar -x -C "$TREE.new"
+    git -C "$PGRAFT_ROOT" archive "$COMMIT" -- . ':!tests' ':!docs' ':!docker' ':!global.json' |
+        tar -x -C "$TREE.new"
     mv "$TREE.new" "$TREE"
 }
 

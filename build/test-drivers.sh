@@ -73,6 +73,19 @@ fetch_newest_servers()
     rm -r -- "$all"
 }
 
+# Leaves qemu/qemu-x86_64, which stands in for an old processor.  It is Debian 13's, because PostgreSQL
+# crashes under that of Debian 12.  It is only unpacked, because an installation may register it with the kernel.
+fetch_emulator()
+{
+    local root=$TOOLS/qemu work=$TOOLS/qemu/apt
+    [ ! -x "$root/qemu-x86_64" ] || return 0
+    say "setup: unpacking into $root: qemu-user"
+    list_other_debian "$work" trixie &&
+        (cd "$work" && apt_of_other_debian "$work" download qemu-user &&
+            dpkg-deb --fsys-tarfile qemu-user_*.deb | tar -x ./usr/bin/qemu-x86_64) &&
+        mv -- "$work/usr/bin/qemu-x86_64" "$root/" && rm -r -- "$work"
+}
+
 # Leaves python3 and pgx-client in debian-13/bin.
 fetch_debian_13_drivers()
 {

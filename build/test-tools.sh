@@ -164,6 +164,9 @@ main()
     if [[ $chosen =~ long|release|named ]] && needs_tools_of cli versions; then
         fetch_newest_servers || say "test-tools: cannot fetch the newest PgBouncer and pgBackRest"
     fi
+    if needs_tools_of build; then
+        fetch_emulator || say "test-tools: cannot fetch qemu"
+    fi
     if needs_tools_of verify; then
         fetch_helm || say "test-tools: cannot fetch Helm, which needs micromamba, so the chart is not checked"
         command -v actionlint >/dev/null || fetch_from_conda actionlint --no-deps actionlint ||

@@ -230,7 +230,7 @@ run_project()
     local tier=$1 project=$2 status=0 name
     local -a options
     mapfile -t options < <(options_of_tier "$tier")
-    run_limited "$tier" "$PGRAFT_ROOT/tests/$project/bin/$CONFIGURATION/net10.0/$project" -noLogo -noColor \
+    run_limited "$tier" "$PGRAFT_ROOT/tests/$project/bin/$CONFIGURATION/net11.0/$project" -noLogo -noColor \
         -reporter verbose -longRunning "$SLOW_TEST_SECONDS" \
         "${options[@]}" ${filters[@]+"${filters[@]}"} -result-xml "$RESULTS/$tier.xml" |
         awk -v tier="$tier" -v unfinished="$RESULTS/$tier.unfinished" \

@@ -150,6 +150,21 @@ has_address_space(void)
 }
 
 /*
+ * The runtime also aborts on a processor that lacks one of these instructions.
+ */
+static bool
+has_instructions(void)
+{
+#ifdef __x86_64__
+	return __builtin_cpu_supports("sse3") && __builtin_cpu_supports("ssse3") &&
+		__builtin_cpu_supports("sse4.1") && __builtin_cpu_supports("sse4.2") &&
+		__builtin_cpu_supports("popcnt");
+#else
+	return true;
+#endif
+}
+
+/*
  * The path of the core library: beside the shim, or among PostgreSQL's own
  * libraries if it is only there.
  */
@@ -222,6 +237,12 @@ pgraft_core_load(PgraftCore *core, char *error, size_t error_bytes)
 	void	   *library;
 	bool		fits = false;
 
+	if (!has_instructions())
+	{
+		snprintf(error, error_bytes,
+				 "the core library needs a processor of level x86-64-v2, with SSE 4.2: give a virtual machine another type than qemu64 or kvm64");
+		return false;
+	}
 	if (!has_address_space())
 	{
 		snprintf(error, error_bytes,

@@ -42,7 +42,7 @@ public sealed class InterruptedRunTests
             "env",
             [
                 "--default-signal=INT",
-                Path.Combine(TestRun.Top, "tests/PgRaft.Chaos/bin/Release/net10.0/PgRaft.Chaos"),
+                Path.Combine(TestRun.Top, "tests/PgRaft.Chaos/bin/Release/net11.0/PgRaft.Chaos"),
                 "--seconds", "60", "--seed", "5", "--output", Path.Combine(directory, "unused"),
             ])
         {

@@ -8,7 +8,7 @@ make_conda()
 #!/bin/sh
 while [ "$1" != -p ]; do shift; done
 mkdir -p "$2/lib/dotnet"
-printf '#!/bin/sh\necho 10.0.100\n' >"$2/lib/dotnet/dotnet"
+printf '#!/bin/sh\necho 11.0.100\n' >"$2/lib/dotnet/dotnet"
 chmod +x "$2/lib/dotnet/dotnet"
 SH
     chmod +x bin/micromamba
@@ -39,7 +39,7 @@ make_mirror()
 {
     local name
     mkdir sdk
-    printf '#!/bin/sh\necho 10.0.401\n' | install /dev/stdin sdk/dotnet
+    printf '#!/bin/sh\necho 11.0.100\n' | install /dev/stdin sdk/dotnet
     while read -r _ name; do
         mkdir -p "mirror/${name%/*}"
         tar -czf "mirror/$name" -C sdk .
@@ -56,7 +56,7 @@ test_without_conda_the_sdk_comes_from_its_maker_and_only_with_the_published_chec
     ! compgen -G 'tree/artifacts/dotnet*' || fail "something was left"
     (cd mirror && sha512sum -- */*) >tree/build/dotnet-sdk.sha512
     succeed make -C tree setup
-    [[ $output == *".NET SDK 10.0.401 ($PWD/tree/artifacts/dotnet/lib/dotnet/dotnet)"* ]] || fail "it is not used"
+    [[ $output == *".NET SDK 11.0.100 ($PWD/tree/artifacts/dotnet/lib/dotnet/dotnet)"* ]] || fail "it is not used"
     rm -r mirror
     succeed make -C tree setup
 }

@@ -4,7 +4,7 @@
 # The stand-in holds a lock until it is ended, and says through a pipe that it has begun.
 make_guard_whose_test_hangs()
 {
-    mkdir -p bin built/{guards,logs,passed,verdicts,tests/mutations,tests/PgRaft.Consensus.Tests/bin/Release/net10.0}
+    mkdir -p bin built/{guards,logs,passed,verdicts,tests/mutations,tests/PgRaft.Consensus.Tests/bin/Release/net11.0}
     printf 'name   a guard\ntest   It_hangs\n' >built/tests/mutations/mutations.txt
     mkfifo begun never
     printf '#!/bin/sh\nexec flock running sh -c "echo >begun; read -r _ <never"\n' | install /dev/stdin bin/dotnet

@@ -23,8 +23,8 @@ XML
 # name/version, content hash: what NuGet writes for that package, beside the tools of a later SDK.
 write_assets()
 {
-    printf '"%s": {\n  "sha512": "%s"\n},\n' "$1" "$2" Microsoft.NET.ILLink.Tasks/10.0.99 a \
-        runtime.linux-arm64.Microsoft.DotNet.ILCompiler/10.0.99 b >assets.json
+    printf '"%s": {\n  "sha512": "%s"\n},\n' "$1" "$2" Microsoft.NET.ILLink.Tasks/11.0.99 a \
+        runtime.linux-arm64.Microsoft.DotNet.ILCompiler/11.0.99 b >assets.json
 }
 
 test_the_lock_refuses_another_package_but_not_another_sdk()

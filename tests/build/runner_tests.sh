@@ -57,7 +57,7 @@ test_every_way_to_install_is_tested_either_with_each_change_or_before_a_release(
 # tier's project, source of its test: its program records its arguments, and reports one passed test.
 stand_in_project()
 {
-    stand_in "tree/tests/$1/bin/Release/net10.0/$1" "echo $1 \"\$*\" >>'$PWD/events'
+    stand_in "tree/tests/$1/bin/Release/net11.0/$1" "echo $1 \"\$*\" >>'$PWD/events'
         for last; do :; done; echo '<assembly name=\"x\" passed=\"1\">' >\"\$last\""
     echo "$2" >"tree/tests/$1/Tests.cs"
 }

@@ -36,7 +36,7 @@ start_drivers()
     done >"$WORK/drivers"
     sql "$(primary_host)" 'TRUNCATE written, enough' -d shop
     PGRAFT_DRIVERS=$WORK/drivers timeout 1200 ip netns exec "$NETWORK-5" \
-        "$PGRAFT_ROOT/tests/PgRaft.Cli.Tests/bin/Release/net10.0/PgRaft.Cli.Tests" -noLogo -noColor -explicit only \
+        "$PGRAFT_ROOT/tests/PgRaft.Cli.Tests/bin/Release/net11.0/PgRaft.Cli.Tests" -noLogo -noColor -explicit only \
         -class '*.HostsLoadTests' >"$WORK/drivers.log" 2>&1 &
     drivers=$!
     await 120 have_all_drivers_written || fail "Not all drivers write: $(cat "$WORK/drivers.log")"

@@ -79,7 +79,7 @@ block()
 printed_as_shown()
 {
     PGRAFT_PAGE=$WORK/page.md PGRAFT_LABEL=$1 PGRAFT_PRINTED=$output \
-        "$PGRAFT_ROOT/tests/PgRaft.Cli.Tests/bin/Release/net10.0/PgRaft.Cli.Tests" -noLogo -noColor -explicit only \
+        "$PGRAFT_ROOT/tests/PgRaft.Cli.Tests/bin/Release/net11.0/PgRaft.Cli.Tests" -noLogo -noColor -explicit only \
         -class '*.UpgradePageTests' >"$WORK/shown.log" || fail "$(cat "$WORK/shown.log")"
 }
 

@@ -18,7 +18,7 @@ number_of() {
 }
 
 output_of() {
-    printf '%s' "$work/tests/$1/bin/Release/net10.0"
+    printf '%s' "$work/tests/$1/bin/Release/net11.0"
 }
 
 # guard, directory: writes the guard's files without it there, by their paths in the tree.

@@ -109,7 +109,7 @@ main()
         MAKEFLAGS="-s -j$(nproc)" "$PGRAFT_ROOT/build/stage.sh")
     prove_reports
     timeout --foreground --kill-after=10 "$LIMIT_SECONDS" \
-        "$PGRAFT_ROOT/tests/PgRaft.Cluster.Tests/bin/Release/net10.0/PgRaft.Cluster.Tests" -noLogo -noColor \
+        "$PGRAFT_ROOT/tests/PgRaft.Cluster.Tests/bin/Release/net11.0/PgRaft.Cluster.Tests" -noLogo -noColor \
         -parallelMode collections -maxThreads 2 "${tests[@]}" </dev/null | tee "$RESULTS/tests.txt"
     grep -q 'Total: [1-9]' "$RESULTS/tests.txt" || die "no test has such a name: $*"
     compgen -G "$dir/report.*" >/dev/null || awk -F '[:,]' '/Total:/ {

@@ -120,6 +120,18 @@ replace_and_purge()
     equal "workers" "$(workers)" "$before"
 }
 
+# The file has what the kernel shows in a virtual machine with the processor kvm64.
+refuse_an_old_processor()
+{
+    local answer
+    printf 'flags\t\t: fpu cx8 cmov mmx fxsr sse sse2 lm pni cx16 hypervisor\n' >cpuinfo
+    mount --bind cpuinfo /proc/cpuinfo
+    ! answer=$(dpkg -i ./*.deb 2>&1) || fail "an old processor is not refused"
+    umount /proc/cpuinfo
+    [[ $answer == *"needs a processor of level x86-64-v2"* ]] || fail "the refusal has no reason: $answer"
+    equal "the package" "$(dpkg-query -Wf '${db:Status-Status}' "postgresql-$MAJOR-pgraft")" installed
+}
+
 # Debian's layout: the configuration is not in the copy, and each server has a database already.
 # The first is the host's only one, and needs no -D.
 set_up_with_the_program()
@@ -158,6 +170,7 @@ if compgen -G '*.deb'; then
     commands install | sed 's/^apt /apt-get -y /' | bash -e
     equal "manual page" "$(zcat /usr/share/man/man1/pgraft.1.gz)" "$(pgraft --man)"
     equal "completion" "$(cat /usr/share/bash-completion/completions/pgraft)" "$(pgraft completion)"
+    [ "$(uname -m)" != x86_64 ] || refuse_an_old_processor
     set_up_with_the_program
 fi
 require_licences

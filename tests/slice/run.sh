@@ -24,7 +24,7 @@ choose()
 # project, options of xunit...
 release_tests()
 {
-    "tests/$1/bin/Release/net10.0/$1" -noLogo -noColor -preEnumerateTheories \
+    "tests/$1/bin/Release/net11.0/$1" -noLogo -noColor -preEnumerateTheories \
         -trait Category=release -trait- Category=long "${@:2}"
 }
 
@@ -61,7 +61,7 @@ run_chaos()
     options=$(printf -- '--database %s\n' async strict sync\ --{witness,consumers,poolers\ 2,replicas\ 1} | choose "$1")
     say "== slice: make chaos SECONDS=30 SEED=$1 OPTIONS='$options'"
     # shellcheck disable=SC2086
-    tests/PgRaft.Chaos/bin/Release/net10.0/PgRaft.Chaos --seconds 30 --seed "$1" $options
+    tests/PgRaft.Chaos/bin/Release/net11.0/PgRaft.Chaos --seconds 30 --seed "$1" $options
     echo '1 passed, 0 failed, 0 skipped'
 }
 

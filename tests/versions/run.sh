@@ -81,7 +81,7 @@ run_tests()
     local project=$1
     shift
     timeout --foreground --kill-after=10 "$LIMIT_SECONDS" \
-        "$PGRAFT_ROOT/tests/$project/bin/Release/net10.0/$project" -noLogo -noColor \
+        "$PGRAFT_ROOT/tests/$project/bin/Release/net11.0/$project" -noLogo -noColor \
         -parallelMode collections -maxThreads "$CLASSES_AT_ONCE" "$@" </dev/null
 }
 

@@ -62,9 +62,14 @@ internal sealed partial class Resignation(
     private async Task GiveUpIfDiskStallsAsync(long term, Task ending)
     {
         var pause = TimeSpan.FromMilliseconds(options.ElectionTimeoutMs);
-        while (await Task.WhenAny(ending, Task.Delay(pause)) // a timer
-            .ConfigureAwait(false) != ending && loop.View.LeaderTerm?.Term == term)
+        while (true)
         {
+            await ending.WaitAsync(pause).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (ending.IsCompleted || loop.View.LeaderTerm?.Term != term)
+            {
+                return;
+            }
+
             if (disk.IsStalled)
             {
                 GiveUpForDisk(term);

@@ -139,7 +139,7 @@ internal sealed partial class DatabaseFaults
         string[] reinit = ["reinit", "--yes"];
         var command = ProgramSetup.TryRunAsync(server, reinit);
         await WatchAsync(() => command.IsCompleted || Runs(host, "pg_basebackup"));
-        await Task.WhenAny(command, Task.Delay(_random.Next(StepMs * 5)));
+        await RunOnAsync(command, _random.Next(StepMs * 5));
         await CutPowerAsync(server.NodeId);
         await command;
 
@@ -194,10 +194,14 @@ internal sealed partial class DatabaseFaults
         await AwaitSettingAsync(Setting, value);
     }
 
+    private static async Task RunOnAsync(Task command, int atMostMs) =>
+        await command.WaitAsync(TimeSpan.FromMilliseconds(atMostMs))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
     // At some moment of a command, or just after its end. Returns whether it has succeeded.
     private async Task<bool> InterruptAsync(Task<CommandResult> command, int[] nodes)
     {
-        await Task.WhenAny(command, Task.Delay(_random.Next(StepMs << _random.Next(4))));
+        await RunOnAsync(command, _random.Next(StepMs << _random.Next(4)));
         await CutPowerAsync(nodes);
         await BootAsync(nodes);
         await ((Task)command).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

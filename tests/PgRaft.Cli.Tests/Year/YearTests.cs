@@ -249,7 +249,8 @@ public sealed class YearTests : LivedInTest
 
         // The host is back after the failover. Without a majority there is none to wait for.
         await _person.ControlAsync(site, "stop", "-m", "immediate");
-        await Task.WhenAny(_ledger.AwaitCommitsAsync(5), Task.Delay(TimeSpan.FromSeconds(10)));
+        await _ledger.AwaitCommitsAsync(5).WaitAsync(TimeSpan.FromSeconds(10))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _person.ControlAsync(site, "start", "-t", "20");
     }
 }

@@ -55,7 +55,7 @@ public class HistoryTests
             history.WriteJsonLines(path);
             string[] lines = File.ReadAllLines(path);
             Assert.Equal(3, lines.Length);
-            Assert.Equal("a\n\"", JsonDocument.Parse(lines[0]).RootElement
+            Assert.Equal("a\n\"", JsonElement.Parse(lines[0])
                 .GetProperty("value").GetString());
             Assert.Equal(
                 """{"process":2,"type":"fail","op":"put","key":"k","value":"b","""

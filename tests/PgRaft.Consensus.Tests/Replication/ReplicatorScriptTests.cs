@@ -3,7 +3,7 @@
 //
 // To record what it asks for anew, and then read the difference, in the project's folder:
 //   PGRAFT_RECORD=$PWD/tests/PgRaft.Consensus.Tests/Replication/Scripts \
-//     tests/PgRaft.Consensus.Tests/bin/Release/net10.0/PgRaft.Consensus.Tests \
+//     tests/PgRaft.Consensus.Tests/bin/Release/net11.0/PgRaft.Consensus.Tests \
 //     -class '*ReplicatorScriptTests'
 // Threading: one script a test. Failure: shows the first difference.
 using Xunit;
