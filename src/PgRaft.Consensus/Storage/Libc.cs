@@ -20,6 +20,7 @@ internal static class Libc
     private const int OpenExclusive = 0x80;
     private const int OpenNonBlocking = 0x800;
     private const int OpenCloseOnExec = 0x80000;
+    private const int SetStatusFlags = 4;
     private const int Mode0600 = 0x180;
     private const int CurrentDirectory = -100;
     private const int IsThere = 0;
@@ -94,9 +95,21 @@ internal static class Libc
     internal static SafeFileHandle CreateNew(string path) => Opened(
         path, OpenReadWrite | OpenCreate | OpenExclusive | OpenCloseOnExec, "create");
 
-    // Does not wait for the other end of a pipe.
-    internal static SafeFileHandle OpenForeign(string path) =>
-        Opened(path, OpenReadOnly | OpenNonBlocking | OpenCloseOnExec, "open");
+    // Does not wait for the other end of a pipe. The flag for that is cleared afterwards, because
+    // the class library ignores the offset when it reads from a descriptor that does not block.
+    internal static SafeFileHandle OpenForeign(string path)
+    {
+        var file = Opened(path, OpenReadOnly | OpenNonBlocking | OpenCloseOnExec, "open");
+        if (fcntl(file, SetStatusFlags, 0) != 0)
+        {
+            using (file)
+            {
+                throw ClientError("open", path);
+            }
+        }
+
+        return file;
+    }
 
     // Atomic, and fails where anything has the new name. A file system that cannot do it in one
     // step (NFS) gets two: a crash in between leaves both names.
@@ -205,6 +218,9 @@ internal static class Libc
     // Variadic in C: the mode travels like any other argument on the machines we build for.
     [DllImport("libc", SetLastError = true)]
     private static extern int open(byte[] path, int flags, int mode);
+
+    [DllImport("libc", SetLastError = true)]
+    private static extern int fcntl(SafeHandle descriptor, int command, int argument);
 
     [DllImport("libc", SetLastError = true)]
     private static extern int access(byte[] path, int mode);
