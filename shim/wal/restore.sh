@@ -31,9 +31,11 @@ is_closed()
 }
 
 # Kills the processes below $1, except the watcher: with "all" as $2 each of them, and otherwise
-# those without children. It fails if $1 has no children.
+# those without children. It fails if $1 has no children. A process is stopped while its children are
+# listed, or it could start one that outlives it. A shutdown's signals must not leave it stopped.
 kill_below()
 (
+    trap '' INT QUIT TERM
     children=''
     for list in /proc/"$1"/task/*/children; do
         # If the process has just ended, nothing is read, and the caller's list must not count.
@@ -42,7 +44,11 @@ kill_below()
         children="$children${some:+ $some}"
     done
     for child in $children; do
-        if [ "$child" != "$watcher" ] && { ! kill_below "$child" "$2" || [ "$2" = all ]; }; then
+        [ "$child" != "$watcher" ] || continue
+        kill -STOP "$child"
+        if kill_below "$child" "$2" && [ "$2" != all ]; then
+            kill -CONT "$child"
+        else
             kill -KILL "$child"
         fi
     done

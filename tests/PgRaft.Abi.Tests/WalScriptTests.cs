@@ -99,11 +99,14 @@ public sealed class WalScriptTests : IDisposable
     [InlineData("sleep 100 | cat >fetched")]
     [InlineData("trap '' TERM; for i in $(seq 20); do sleep 5; done")]
     [InlineData("timeout 100 sh -c 'sleep 100; true'")]
+    [InlineData("bash -c 'for i in {1..99}; do sleep 100 & ((i < 9)) || wait -n; done'")]
     public void A_command_that_hangs_is_ended_when_the_archive_is_closed(string hang)
     {
         Write("member/timelines", Timelines);
+        var clock = Stopwatch.StartNew();
 
         Assert.Equal(1, Restore(Segment, $": >member/archive_closed; {hang}"));
+        Assert.InRange(clock.Elapsed.TotalSeconds, 0, 50);
     }
 
     [Theory]
