@@ -43,7 +43,8 @@ make_clean_debian()
     rm -rf -- "$CLEAN_ROOT.new"
     mirror_options >"$WORK/apt.conf"
     # shellcheck disable=SC2016
-    mirrors | mmdebstrap --quiet --mode=root --variant=apt --include="postgresql-$MAJOR" --aptopt="$WORK/apt.conf" \
+    mirrors | mmdebstrap --quiet --mode=root --variant=apt --include="postgresql-$MAJOR,mount" \
+        --aptopt="$WORK/apt.conf" \
         --essential-hook='mkdir -p "$1/etc/postgresql-common/createcluster.d"' \
         --essential-hook='echo "create_main_cluster = false" >"$1/etc/postgresql-common/createcluster.d/none.conf"' \
         "$codename" "$CLEAN_ROOT.new" - >&2
