@@ -22,19 +22,32 @@ masked()
     sed -E 's/[0-9-]{10} [0-9:]{8} UTC/TIME/g; s/\b[0-9.]+ (ms|s|B|kB|MB)\b/AMOUNT/g; s/\s+/ /g; s/^ | $//g; /^$/d'
 }
 
-# What is shown, and what was printed.  Each shown line must have been printed, in that order, and "…"
-# stands for any text.
+# The name of an array of printed lines, and a shown line, in which "…" stands for any text.  Drops the
+# lines up to the first that matches; fails and drops none if there is no such line.
+take_line()
+{
+    local -n lines=$1
+    local i pattern
+    pattern=$(sed 's/[][*?\\]/\\&/g; s/…/*/g' <<<"$2")
+    for i in "${!lines[@]}"; do
+        # shellcheck disable=SC2053
+        [[ ${lines[i]} != $pattern ]] || { lines=("${lines[@]:i+1}") && return; }
+    done
+    return 1
+}
+
+# What is shown, and what was printed to stdout and to stderr.  Each shown line must have been printed.
+# The order counts only within a stream, because kubectl and podman carry the two separately.
 first_missing_line()
 {
-    local line pattern next=0
-    local -a printed
-    mapfile -t printed < <(masked <<<"$2")
+    local line
+    # shellcheck disable=SC2034
+    local -a results steps
+    mapfile -t results < <(masked <<<"$2")
+    mapfile -t steps < <(masked <<<"$3")
     while IFS= read -r line; do
-        pattern=$(sed 's/[][*?\\]/\\&/g; s/…/*/g' <<<"$line")
-        # shellcheck disable=SC2053
-        until [[ ${printed[next++]-} == $pattern ]]; do
-            [ "$next" -lt ${#printed[@]} ] || { printf '%s\n' "$line" && return; }
-        done
+        [ "$line" = … ] || take_line results "$line" || take_line steps "$line" ||
+            { printf '%s\n' "$line" && return; }
     done < <(masked <<<"$1")
 }
 
@@ -42,11 +55,14 @@ first_missing_line()
 # shows all differences.
 run_block()
 {
-    local commands output missing
+    local commands results steps output missing status=0
     commands=$(read_block "$1" "$2" sh | grep .) || { say "$1 has no block \"$2\"" && return 1; }
-    output=$(bash -e -o pipefail -c "$commands" 2>&1 </dev/null) || { say "$commands"$'\n'"$output" && return 1; }
+    results=$(bash -e -o pipefail -c "$commands" 2>"$WORK/block.stderr" </dev/null) || status=$?
+    steps=$(<"$WORK/block.stderr")
+    output=${steps:+$steps$'\n'}$results
+    [ "$status" -eq 0 ] || { say "$commands"$'\n'"$output" && return 1; }
     printf '%s\n' "$output"
-    missing=$(first_missing_line "$(read_block "$1" "$2" text)" "$output")
+    missing=$(first_missing_line "$(read_block "$1" "$2" text)" "$results" "$steps")
     [ -z "$missing" ] || printf '%s\n' "--- $1 shows \"$missing\" after \"$2\", but it prints" "$output" >>"$WORK/differences"
 }
 
