@@ -69,6 +69,30 @@ public sealed partial class RewindCostTests : ServerTest
         Assert.Matches($"server is being {(copyFails ? "rewound" : "copied")}: 100 %", old.Log());
     }
 
+    // This is the way out that limits.md gives.
+    [Fact]
+    [Trait("Category", "release")]
+    [Trait("Segments", "default")]
+    public async Task A_copy_succeeds_once_the_WAL_of_a_rewind_without_room_is_deleted()
+    {
+        await using var disk = await SmallDisks.MountAsync("144m");
+        var cluster = await ManagedCluster.StartAsync(walDiskOf: id => id == 1 ? disk : null);
+        Keep(cluster.Servers);
+        var old = cluster.Servers[1];
+        await old.KillAsync();
+        var primary = await cluster.PrimaryAsync();
+        await WriteSegmentsAsync(primary, 10);
+        await old.TryLaunchAsync();
+        await old.WaitForLogAsync("was not replaced: .*No space left", TimeSpan.FromMinutes(2));
+
+        Directory.Delete($"{disk.Path}/pg_wal/pgraft.1.rewind_wal", recursive: true);
+
+        await AwaitRejoinAsync(cluster, old, primary);
+        Assert.Equal(
+            await primary.ScalarAsync<long>("SELECT count(*) FROM probe"),
+            await old.ScalarAsync<long>("SELECT count(*) FROM probe"));
+    }
+
     private static async Task AwaitRejoinAsync(
         ManagedCluster cluster, TestServer server, TestServer primary)
     {
