@@ -267,7 +267,7 @@ public sealed class WalScriptTests : IDisposable
     private int Run(string script, params string[] arguments)
     {
         using var process = Process.Start(
-            new ProcessStartInfo("/bin/sh", [$"{CHeader.Root}/shim/wal/{script}.sh", .. arguments])
+            new ProcessStartInfo("/bin/sh", [PathOf(script), .. arguments])
             {
                 WorkingDirectory = _data,
                 RedirectStandardError = true,
@@ -284,4 +284,11 @@ public sealed class WalScriptTests : IDisposable
         process.WaitForExit();
         return process.ExitCode;
     }
+
+    // tests/mutations/run.sh has the files that lack a guard in a directory of their own.
+    private static string PathOf(string script) =>
+        Environment.GetEnvironmentVariable("PGRAFT_MUTATED") is { } mutated
+            && File.Exists($"{mutated}/shim/wal/{script}.sh")
+            ? $"{mutated}/shim/wal/{script}.sh"
+            : $"{CHeader.Root}/shim/wal/{script}.sh";
 }

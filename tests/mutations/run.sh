@@ -96,8 +96,8 @@ passes_without() {
         ln -f "$library" "$copy/"
     done
     mapfile -t filters < <(filters_of "$2")
-    run_tests $(($(<"$work/passed/${2/\//.}") * HANG_FACTOR + HANG_MARGIN_SECONDS)) "$copy/$project.dll" \
-        "${filters[@]}" -explicit "$(explicit_of "$2")" -stopOnFail >"$3" || status=$?
+    PGRAFT_MUTATED=$1 run_tests $(($(<"$work/passed/${2/\//.}") * HANG_FACTOR + HANG_MARGIN_SECONDS)) \
+        "$copy/$project.dll" "${filters[@]}" -explicit "$(explicit_of "$2")" -stopOnFail >"$3" || status=$?
     rm -r "$copy"
     return "$status"
 }
