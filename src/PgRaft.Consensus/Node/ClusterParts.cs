@@ -19,7 +19,7 @@ internal sealed class ClusterParts
             options, log, loop, member.Engine, member.Active, member.Keeper, member.Others,
             leadership, logger);
         var store = new FoundingStore(
-            options.Io, storage.DataDirectory.Path, configurations, notices);
+            storage.DataDirectory.Io, storage.DataDirectory.Path, configurations, notices);
         Conflicts = new FoundingConflicts(
             options, log, configurations, store, member.Membership, member.Active, member.Others,
             member.Keeper, member.Engine, turn, life, logger);

@@ -61,22 +61,22 @@ internal sealed class NodeStorage : IDisposable
         {
             if (options.IsReplica && HasLeft(options, directory))
             {
-                FormerMember.Erase(options.Io, directory.Path);
+                FormerMember.Erase(directory.Io, directory.Path);
             }
 
-            var terms = TermStore.Open(directory.Path, options.Io);
-            var snapshots = SnapshotStore.Open(directory.Path, options.Io);
+            var terms = TermStore.Open(directory.Path, directory.Io);
+            var snapshots = SnapshotStore.Open(directory.Path, directory.Io);
             Applier.Restore(snapshots, stateMachine);
             log = SegmentedLog.Open(
-                LogOptionsOf(options, directory.Path), snapshots.Current?.Index ?? 0,
+                LogOptionsOf(options, directory), snapshots.Current?.Index ?? 0,
                 snapshots.Current?.Term ?? 0);
             RequireTermNotBehindLog(directory.Path, terms, log);
-            var notices = MembershipNotices.Open(options.Io, directory.Path);
+            var notices = MembershipNotices.Open(directory.Io, directory.Path);
             var configurations = ReadConfigurations(
                 options, directory, snapshots, log, notices.Current, terms.Term, out int inLog);
             return new NodeStorage(
                 directory, terms, snapshots, log, configurations, notices,
-                KnownPeers.Open(options.Io, directory.Path),
+                KnownPeers.Open(directory.Io, directory.Path),
                 Math.Max(inLog, stateMachine.DataVersion));
         }
         catch
@@ -124,23 +124,23 @@ internal sealed class NodeStorage : IDisposable
         DataDirectory.Dispose();
     }
 
-    private static LogOptions LogOptionsOf(NodeOptions options, string directory) => new()
+    private static LogOptions LogOptionsOf(NodeOptions options, DataDirectory directory) => new()
     {
-        Directory = Path.Combine(directory, "log"),
+        Directory = Path.Combine(directory.Path, "log"),
         SegmentBytes = options.LogSegmentBytes,
-        Io = options.Io,
+        Io = directory.Io,
     };
 
     // An addition that was given up is noted as a removal, because only that notice can be read
     // without the log.
     private static bool HasLeft(NodeOptions options, DataDirectory directory)
     {
-        var notices = MembershipNotices.Open(options.Io, directory.Path);
+        var notices = MembershipNotices.Open(directory.Io, directory.Path);
         if (notices.Current is { Kind: NoticeKind.Joining } notice)
         {
-            var snapshots = SnapshotStore.Open(directory.Path, options.Io);
+            var snapshots = SnapshotStore.Open(directory.Path, directory.Io);
             using var log = SegmentedLog.Open(
-                LogOptionsOf(options, directory.Path), snapshots.Current?.Index ?? 0,
+                LogOptionsOf(options, directory), snapshots.Current?.Index ?? 0,
                 snapshots.Current?.Term ?? 0);
             var (index, members) =
                 ReadConfigurations(options, directory, snapshots, log, notice, 0, out _).Latest;
@@ -184,7 +184,7 @@ internal sealed class NodeStorage : IDisposable
         if (blank && notice.Kind == NoticeKind.None && options.InitialCluster.Count > 0)
         {
             var founding = SettingsFounding.Of(options);
-            FoundingFile.Write(options.Io, directory.Path, founding);
+            FoundingFile.Write(directory.Io, directory.Path, founding);
             history.Rebase(0, founding);
         }
 
@@ -197,7 +197,7 @@ internal sealed class NodeStorage : IDisposable
         NodeOptions options, DataDirectory directory, SegmentedLog log, MembershipNotice notice)
     {
         bool isForgotten = notice.Kind == NoticeKind.Forgotten && log.LastIndex == 0;
-        var founding = isForgotten ? null : FoundingFile.Read(options.Io, directory.Path);
+        var founding = isForgotten ? null : FoundingFile.Read(directory.Io, directory.Path);
         return founding is null || notice.IsToJoinAnother(founding)
             ? Configuration.Empty
             : founding;

@@ -24,14 +24,14 @@ public sealed class DataDirectory : IDisposable
     private const UnixFileMode OwnerOnly =
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
-    private readonly IStorageIo _io;
+    private readonly HeldIo _io;
     private readonly SafeFileHandle _lock;
     private readonly Lock _probe = new();
 
     private DataDirectory(string path, IStorageIo io, SafeFileHandle held)
     {
         Path = path;
-        _io = io;
+        _io = new HeldIo(io);
         _lock = held;
         Stamp = null!;
     }
@@ -42,6 +42,9 @@ public sealed class DataDirectory : IDisposable
     /// <summary>Random id given when the directory was first stamped: tells a rebuilt node from
     /// the one before it.</summary>
     public Guid Incarnation => Stamp.Incarnation;
+
+    /// <summary>The access to its files, which changes nothing once it is given up.</summary>
+    internal IStorageIo Io => _io;
 
     private DirectoryStamp Stamp { get; set; }
 
@@ -112,7 +115,11 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>Gives the directory up.</summary>
-    public void Dispose() => _lock.Dispose();
+    public void Dispose()
+    {
+        _io.Release();
+        _lock.Dispose();
+    }
 
     private static void RequireParent(string path)
     {
