@@ -72,6 +72,46 @@ public sealed class DeltaTests : BackupTest
     }
 
     [Fact]
+    public async Task A_former_primary_without_room_for_a_rewind_takes_a_delta()
+    {
+        await using var disk = await SmallDisk.TryMountAsync("512m");
+        Assert.SkipWhen(disk is null, "only root can mount a disk");
+        var sites = await StartWithBackupAsync(3);
+        var old = sites[2];
+        await old.PgCtlAsync("stop");
+        await Command.RunAsync("mv", $"{old.Data}/pg_wal", disk.Path);
+        File.CreateSymbolicLink($"{old.Data}/pg_wal", $"{disk.Path}/pg_wal");
+        await old.PgCtlAsync("start");
+        await old.AwaitHealthyAsync();
+        await old.JsonAsync("switchover", "--to", "3");
+        await old.AwaitHealthyAsync();
+        await old.CrashAsync();
+        string successor = await Poll.UntilAsync(
+            "another server is the primary",
+            () => sites[0].TrySqlAsync("SELECT node_id FROM pgraft.cluster WHERE role = 'primary'"),
+            answer => answer is "1" or "2");
+        var primary = sites[successor == "1" ? 0 : 1];
+        await Poll.UntilAsync(
+            "it is promoted", () => primary.TrySqlAsync("SELECT pg_is_in_recovery()"),
+            answer => answer == "f");
+        for (int row = 2; row <= 13; row++)
+        {
+            await primary.SqlAsync($"INSERT INTO t VALUES ({row}); SELECT pg_switch_wal()");
+        }
+
+        disk.Fill(leaving: 20 << 20);
+        File.WriteAllText($"{Tool}.held", "");
+
+        await old.PgCtlAsync("start", "-W");
+
+        await Poll.UntilAsync("it restores", () => File.Exists($"{Tool}.restored"), Patience);
+        disk.Free();
+        File.Delete($"{Tool}.held");
+        await AwaitRowsAsync(old, string.Join(' ', Enumerable.Range(1, 13)));
+        await AssertKeptAsync(old, Delta.Label);
+    }
+
+    [Fact]
     public async Task No_delta_is_taken_from_a_backup_that_is_followed_by_a_gap()
     {
         var sites = await LeaveBehindAsync();

@@ -61,6 +61,26 @@ public sealed class RejoinTests : IDisposable
         Assert.False(common.Has($"{1:X8}{1:X16}.partial"));
     }
 
+    // The fork is in segment 5, and the primary writes segment 7. Names are TIMELINE/SEGMENT.
+    [Theory]
+    [InlineData("1/4", "2/5 2/6 2/7", 3)]
+    [InlineData("1/4", "1/3 1/4 2/7 2/8 2/9", 1)]
+    [InlineData("1/4 1/5 1/6", "1/5 2/5 2/6 2/7", 2)]
+    [InlineData("1/5 1/6 1/7", "2/7", -2)]
+    public void A_rewind_needs_room_for_the_new_WAL_less_the_diverged(
+        string own, string primary, long segments)
+    {
+        var common = new CommonWal(
+            CommonWal.LineOf([], 1), CommonWal.LineOf([new(1, 0x5800000)], 2), 1 << 24);
+        static string[] Names(string list) =>
+        [
+            "archive_status", "00000002.history", $"{1:X8}{5:X16}.partial",
+            .. list.Split(' ').Select(name => $"{name[0] - '0':X8}{name[2] - '0':X16}"),
+        ];
+
+        Assert.Equal(segments << 24, common.GrowthBytes(Names(own), Names(primary), 0x7000028));
+    }
+
     [Fact]
     public void A_checkpoint_that_begins_in_a_removed_segment_is_noticed()
     {

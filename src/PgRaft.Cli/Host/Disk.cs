@@ -54,6 +54,16 @@ internal static class Disk
         return bytes;
     }
 
+    /// <summary>Returns the free bytes of a directory's file system if they are too few, and
+    /// otherwise null. ZFS and Btrfs always pass, because with compression they may need less
+    /// room.</summary>
+    public static long? FreeBytesIfBelow(string directory, long neededBytes)
+    {
+        var drive = new DriveInfo(directory);
+        long free = drive.AvailableFreeSpace;
+        return free < neededBytes && drive.DriveFormat is not ("zfs" or "btrfs") ? free : null;
+    }
+
     public static void MakeDirectory(string path, int mode = DirectoryMode)
     {
         if (mkdir(Terminated(path), mode) != 0 && Error != AlreadyThere)

@@ -200,6 +200,35 @@ public sealed class CloneTests : ServerTest
         await CheckCopiedAsync(cluster, standby);
     }
 
+    // pg_rewind fails at one file, and the copies at another.
+    [Fact]
+    public async Task Deleting_the_remains_of_a_rewind_frees_the_other_disks_too()
+    {
+        var cluster = await ScatteredAsync();
+        var standby = cluster.Servers[2];
+        await ScatteredData.AddOthersFilesAsync(standby);
+        await standby.RestartAsync();
+        await cluster.FollowedAsync(cluster.Servers[1]);
+        string unreadable = Path.Combine(cluster.Servers[1].DataDirectory, "unreadable");
+        await Command.RunAsync("install", "-m", "0", "/dev/null", unreadable);
+        await ForbidWritingAsync(standby, "base/1/pg_filenode.map");
+        await standby.ExecuteAsync("SELECT pg_promote(wait => false)");
+        await standby.WaitForLogAsync("remove pgraft.aside", ManagedCluster.RejoinDeadline);
+        string[] remains =
+        [
+            $"{ScatteredData.WalOf(standby)}/pgraft.2.rewind_wal",
+            $"{ScatteredData.SpaceOf(standby)}/pgraft.2.rewind",
+        ];
+        Assert.All(remains, directory => Assert.NotEmpty(NamesIn(directory)));
+
+        Directory.Delete(Path.Combine(standby.DataDirectory, "pgraft.aside"), recursive: true);
+
+        await Poll.UntilAsync("the rest is deleted", () => !remains.Any(Directory.Exists));
+        File.Delete(unreadable);
+        await CheckCopiedAsync(cluster, standby);
+        await ScatteredData.CheckOthersFilesAsync(standby);
+    }
+
     // Both would wait for each other otherwise.
     [Theory]
     [InlineData(false)]

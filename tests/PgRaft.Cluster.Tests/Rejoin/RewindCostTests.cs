@@ -1,5 +1,5 @@
 // A rewind fetches what has diverged, not the WAL that both servers have, and never more than a
-// copy would.
+// copy would or than fits on the disk.
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
@@ -69,29 +69,45 @@ public sealed partial class RewindCostTests : ServerTest
         Assert.Matches($"server is being {(copyFails ? "rewound" : "copied")}: 100 %", old.Log());
     }
 
-    // This is the way out that limits.md gives.
     [Fact]
-    [Trait("Category", "release")]
+    [Trait("Category", "slow")]
     [Trait("Segments", "default")]
-    public async Task A_copy_succeeds_once_the_WAL_of_a_rewind_without_room_is_deleted()
+    public async Task A_rewind_whose_WAL_cannot_fit_is_not_begun()
     {
         await using var disk = await SmallDisks.MountAsync("144m");
-        var cluster = await ManagedCluster.StartAsync(walDiskOf: id => id == 1 ? disk : null);
-        Keep(cluster.Servers);
-        var old = cluster.Servers[1];
-        await old.KillAsync();
-        var primary = await cluster.PrimaryAsync();
+        var (cluster, old, primary) = await FailOverAsync(disk);
         await WriteSegmentsAsync(primary, 10);
-        await old.TryLaunchAsync();
-        await old.WaitForLogAsync("was not replaced: .*No space left", TimeSpan.FromMinutes(2));
 
-        Directory.Delete($"{disk.Path}/pg_wal/pgraft.1.rewind_wal", recursive: true);
+        await old.TryLaunchAsync();
 
         await AwaitRejoinAsync(cluster, old, primary);
-        Assert.Equal(
-            await primary.ScalarAsync<long>("SELECT count(*) FROM probe"),
-            await old.ScalarAsync<long>("SELECT count(*) FROM probe"));
+        Assert.Matches("a rewind needs .* for the primary's WAL, and .* are free", old.Log());
+        Assert.DoesNotMatch(@"\(aside\)|No space left", old.Log());
+        Assert.Equal(await CountRowsAsync(primary), await CountRowsAsync(old));
     }
+
+    // The primary writes its WAL after the check, while pg_serial cannot be set aside.
+    [Fact]
+    [Trait("Category", "slow")]
+    [Trait("Segments", "default")]
+    public async Task A_rewind_that_fills_the_disk_of_the_WAL_leaves_room_for_a_copy()
+    {
+        await using var disk = await SmallDisks.MountAsync("144m");
+        var (cluster, old, primary) = await FailOverAsync(disk);
+        await Command.RunAsync("chmod", "a-w", $"{old.DataDirectory}/pg_serial");
+        await old.TryLaunchAsync();
+        await old.WaitForLogAsync("could not rename .pg_serial", TimeSpan.FromMinutes(2));
+        await WriteSegmentsAsync(primary, 10);
+
+        await Command.RunAsync("chmod", "u+w", $"{old.DataDirectory}/pg_serial");
+
+        await AwaitRejoinAsync(cluster, old, primary);
+        Assert.Matches("pg_rewind: .*No space left", old.Log());
+        Assert.Equal(await CountRowsAsync(primary), await CountRowsAsync(old));
+    }
+
+    private static Task<long> CountRowsAsync(TestServer server) =>
+        server.ScalarAsync<long>("SELECT count(*) FROM probe");
 
     private static async Task AwaitRejoinAsync(
         ManagedCluster cluster, TestServer server, TestServer primary)
@@ -126,6 +142,15 @@ public sealed partial class RewindCostTests : ServerTest
 
     [GeneratedRegex("this server is being rewound: 100 % of ([0-9]+) MB")]
     private static partial Regex Fetched();
+
+    private async Task<(ManagedCluster Cluster, TestServer Old, TestServer Primary)> FailOverAsync(
+        SmallDisk walDisk)
+    {
+        var cluster = await ManagedCluster.StartAsync(walDiskOf: id => id == 1 ? walDisk : null);
+        Keep(cluster.Servers);
+        await cluster.Servers[1].KillAsync();
+        return (cluster, cluster.Servers[1], await cluster.PrimaryAsync());
+    }
 
     private async Task<ManagedCluster> StartAsync()
     {

@@ -1,7 +1,7 @@
 // The copy that a server makes automatically when neither pg_rewind nor a delta can help.
 //
 // The old data stays until the copy is complete, checked and in place. So does whatever a failed
-// rewind has left of it.
+// rewind has left of it, unless the user deletes that.
 // Threading: one thread. Failure: IOException, to be tried again; the unfinished copy is removed.
 using System.Globalization;
 using PgRaft.Cli.Host;
@@ -17,27 +17,26 @@ internal sealed class Clone(TaskSettings settings, Places places)
     private const string OwnLabel = "pgraft rejoin";
 
     /// <summary>A copy that cannot fit would fill the disk before it fails, and the member's log
-    /// may be on that disk. ZFS and Btrfs are not checked, because with compression they may need
-    /// less room.</summary>
+    /// may be on that disk.</summary>
     public static void RequireRoom(Source source, string directory)
     {
         // Every role may measure the tablespace of its own database.
         string[] size = source.Query(
             "SELECT pg_tablespace_size(t.oid) FROM pg_tablespace t JOIN pg_database d "
             + "ON dattablespace = t.oid WHERE spcname = 'pg_default' AND datname = 'postgres'");
-        var drive = new DriveInfo(directory);
         if (long.TryParse(size.FirstOrDefault(), CultureInfo.InvariantCulture, out long needed)
-            && needed > drive.AvailableFreeSpace && drive.DriveFormat is not ("zfs" or "btrfs"))
+            && Disk.FreeBytesIfBelow(directory, needed) is { } free)
         {
             throw new IOException(
                 $"the database has {TextTable.Size(needed)}, and "
-                + $"{TextTable.Size(drive.AvailableFreeSpace)} are free beside the old data");
+                + $"{TextTable.Size(free)} are free beside the old data");
         }
     }
 
     public void Run(Source source, bool mayUseCommand)
     {
         MakeRoom();
+        FinishDeletion();
         RequireRoom(source, ".");
         var command = mayUseCommand && settings.CloneCommand.Trim() != ""
             ? new CloneCommand(settings.CloneCommand)
@@ -67,6 +66,16 @@ internal sealed class Clone(TaskSettings settings, Places places)
         }
 
         new Exchange(places).Seal();
+    }
+
+    // Users delete Aside to make room. Its WAL and tablespaces may lie on other disks, and are of
+    // no use without it.
+    private void FinishDeletion()
+    {
+        if (IsStub && !Files.Exists(Aside))
+        {
+            places.Of(".").ForEach(places.RemoveEntries);
+        }
     }
 
     private void Make(Source source, CloneCommand? command) =>

@@ -79,6 +79,23 @@ internal sealed partial class CommonWal(Fork[] own, Fork[] primary, ulong segmen
         return Wal.TimelineOf(name[..NameDigits]) == primary.First(fork => end <= fork.Lsn).Ended;
     }
 
+    /// <summary>The least by which a rewind enlarges pg_wal. It fetches the primary's segments from
+    /// the fork on, and may remove those of this server that are not common.</summary>
+    /// <param name="ownNames">The entries of this server's pg_wal.</param>
+    /// <param name="primaryNames">The entries of the primary's.</param>
+    /// <param name="primaryLsn">Its position. Later segments only wait for their reuse.</param>
+    public long GrowthBytes(
+        IEnumerable<string> ownNames, IEnumerable<string> primaryNames, ulong primaryLsn)
+    {
+        ulong? EndOf(string name) =>
+            name.Length == NameDigits ? Wal.EndOfSegment(name, segmentBytes) : null;
+
+        int fetched = primaryNames.Select(EndOf)
+            .Count(end => end > ForkLsn && end - segmentBytes <= primaryLsn);
+        int removed = ownNames.Count(name => EndOf(name) is not null && !Has(name));
+        return (fetched - removed) * (long)segmentBytes;
+    }
+
     /// <summary>Links the common segments into a shelter. It returns false if the file system has
     /// no hard links.</summary>
     /// <param name="wal">The directory pg_wal.</param>

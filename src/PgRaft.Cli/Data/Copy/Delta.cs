@@ -24,10 +24,12 @@ internal sealed class Delta(
     public bool HasFailed { get; private set; }
 
     /// <summary>Returns the task's next stage, or null if the data has to be copied.</summary>
-    public TaskStage? Try(Source source)
+    /// <param name="source">The primary.</param>
+    /// <param name="isRewindable">A dry run has passed the data, so it may be given up.</param>
+    public TaskStage? Try(Source source, bool isRewindable)
     {
         TaskStage? next = null;
-        HasFailed = !TaskRepository.Try(() => next = Continue(source));
+        HasFailed = !TaskRepository.Try(() => next = Continue(source, isRewindable));
         if (HasFailed)
         {
             ServerLog.Write("this server gets no delta from the repository, so it is copied");
@@ -36,7 +38,7 @@ internal sealed class Delta(
         return next;
     }
 
-    private TaskStage? Continue(Source source)
+    private TaskStage? Continue(Source source, bool isRewindable)
     {
         var plan = IsStub && _plan?.Primary == source.Identity ? _plan : null;
         _plan = null;
@@ -47,7 +49,7 @@ internal sealed class Delta(
         }
 
         progress.Show("looking for a backup");
-        plan ??= DeltaPlan.Make(settings, repository, places, source);
+        plan ??= DeltaPlan.Make(settings, repository, places, source, isRewindable);
         if (plan is null)
         {
             return null;

@@ -24,7 +24,8 @@ internal sealed record DeltaPlan(
     /// <summary>Returns null if there is no repository, or if the data has to stay until a copy is
     /// complete.</summary>
     public static DeltaPlan? Make(
-        TaskSettings settings, TaskRepository repository, Places places, Source source)
+        TaskSettings settings, TaskRepository repository, Places places, Source source,
+        bool isRewindable)
     {
         if (repository.Open(source) is not { } tool || source.ReadControl(".") is not { } control)
         {
@@ -35,10 +36,12 @@ internal sealed record DeltaPlan(
         bool IsOnHistory(ulong lsn) =>
             BaseBackup.FindDifference(own, lsn, source.Identity, source.History) is null;
 
-        // Data may end exactly where its timeline does. Behind a stub it is given up already.
+        // Data may end exactly where its timeline does. Behind a stub it is given up already, and
+        // so is data that only a lack of room keeps from its rewind.
         bool isWhole = !Exchange.IsStub;
-        bool isBehind = isWhole && (IsOnHistory(control.Lsn) || IsOnHistory(control.Lsn - 1));
-        if (isWhole && !repository.IsOrdered && !(isBehind && WasFollowing(
+        bool isKept = isWhole && !isRewindable;
+        bool isBehind = isKept && (IsOnHistory(control.Lsn) || IsOnHistory(control.Lsn - 1));
+        if (isKept && !repository.IsOrdered && !(isBehind && WasFollowing(
             Files.TryRead(settings.Record), Files.Read($"{settings.MemberDirectory}/resumptions"),
             source.Identity)))
         {
@@ -94,7 +97,7 @@ internal sealed record DeltaPlan(
             ?? throw new IOException("the primary has not said where its WAL ends");
         HashSet<string> names =
         [
-            .. source.Query("SELECT pg_catalog.pg_ls_dir('pg_wal'::text, true, false)"),
+            .. source.ListWal(),
             .. tool.Run("repo-ls", catalog.Archive, "--recurse").Split('\n')
                 .Where(path => !path.EndsWith(".tmp", StringComparison.Ordinal))
                 .Select(path => Path.GetFileName(path).Split('-')[0]),

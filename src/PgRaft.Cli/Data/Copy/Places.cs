@@ -66,9 +66,8 @@ internal sealed partial class Places(
         Disk.SyncFileSystem(directory);
     }
 
-    /// <summary>Removes this server's entries. The directory of a copy is removed too, unless it
-    /// has other files.</summary>
-    public void Empty(Place place)
+    /// <summary>Removes this server's entries, and keeps the directory.</summary>
+    public void RemoveEntries(Place place)
     {
         foreach (string name in OwnEntries(place, place.Path))
         {
@@ -76,6 +75,13 @@ internal sealed partial class Places(
         }
 
         Disk.Remove(IsolationOf(place));
+    }
+
+    /// <summary>Removes this server's entries. The directory of a copy is removed too, unless it
+    /// has other files.</summary>
+    public void Empty(Place place)
+    {
+        RemoveEntries(place);
         if (IsOfCopy(place))
         {
             Disk.RemoveIfEmpty(place.Path);

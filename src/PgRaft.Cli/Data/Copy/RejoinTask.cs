@@ -200,7 +200,7 @@ internal sealed class RejoinTask
 
     private TaskStage CloneOrCount(Source source)
     {
-        if (!_rewind.PrefersCopy && _delta.Try(source) is { } next)
+        if (!_rewind.PrefersCopy && _delta.Try(source, _rewind.LacksRoom) is { } next)
         {
             return next;
         }

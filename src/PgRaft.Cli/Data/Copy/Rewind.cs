@@ -6,7 +6,8 @@
 //
 // A rewind should cost only as much as has diverged. So the primary shows pg_rewind neither the WAL
 // that both have (CommonWal.cs) nor files that are not data, and the dry run ends before it fetches
-// anything. Where a rewind would still fetch more than a copy, the data is copied.
+// anything. Where a rewind would still fetch more than a copy, or more WAL than fits, the data is
+// copied.
 // Threading: one thread. Failure: IOException; the task's stage decides how the work continues.
 using System.Globalization;
 using System.Text.RegularExpressions;
@@ -27,6 +28,7 @@ internal sealed partial class Rewind(
     public const long SmallMegabytes = 256;
 
     private const string Target = Exchange.Old;
+    private const string OwnWal = $"{Target}/{Wal.Directory}";
 
     // The single-user server must remove no WAL, because pg_rewind reads it.
     private const string KeepAllWal = "--wal_keep_size=1000000000";
@@ -46,6 +48,9 @@ internal sealed partial class Rewind(
 
     /// <summary>The data could be rewound, but a copy costs less.</summary>
     public bool PrefersCopy { get; private set; }
+
+    /// <summary>The data could be rewound, but the primary's WAL does not fit.</summary>
+    public bool LacksRoom { get; private set; }
 
     /// <summary>Tries a dry run, whose failure does no harm. If the primary still answers
     /// afterwards, the rewind would fail again, so the data is copied. The usual cause is that the
@@ -92,9 +97,24 @@ internal sealed partial class Rewind(
         Disk.SetMode(Target, Disk.OwnDirectoryMode());
         var own = places.Of(".");
         own.ForEach(place => places.Isolate(Target, place));
-        RunKeepingWal(source, shelter: own.Find(place => place.IsWal)?.Path ?? Exchange.Copy);
-        source.RequireOwn(Target);
-        RemoveDivergedWal(source.ReadControl(Target));
+        var before = Files.Names(OwnWal);
+        try
+        {
+            RunKeepingWal(source, shelter: own.Find(place => place.IsWal)?.Path ?? Exchange.Copy);
+            source.RequireOwn(Target);
+            RemoveDivergedWal(source.ReadControl(Target));
+        }
+        catch
+        {
+            // The WAL that it has fetched may have filled a disk on which the copy needs room.
+            foreach (string name in Files.Names(OwnWal).Except(before))
+            {
+                _ = ServerLog.Try(() => Disk.Remove($"{OwnWal}/{name}"));
+            }
+
+            throw;
+        }
+
         own.ForEach(place => places.Restore(Target, place));
         Disk.Remove(Exchange.Copy);
         Disk.Rename(Target, Exchange.Copy);
@@ -175,10 +195,40 @@ internal sealed partial class Rewind(
             {
                 HasSaidEnough = HasSaidEnough,
             });
+        if (common is not null && !PrefersCopy)
+        {
+            RequireRoomForWal(source, common);
+        }
+
         bool wasStandby = _wasPrimary != true || common is { IsPromotedAfterFork: true };
         if (checkpointLsn is { } lsn && wasStandby && !PrefersCopy)
         {
             StaleHints.RequireNone(source, lsn);
+        }
+    }
+
+    // A rewind that fills the disk ruins the data, and a copy needs only the WAL of its own
+    // duration. On a disk that has tables too, the rewind may make room by removing dropped ones.
+    private void RequireRoomForWal(Source source, CommonWal common)
+    {
+        string wal = Libc.RealPath(Wal.Directory);
+        if (places.Of(".").Where(place => !place.IsWal).Select(place => place.Path).Append(".")
+            .Any(tables => Libc.Stat(tables).Device == Libc.Stat(wal).Device))
+        {
+            return;
+        }
+
+        string position = string.Concat(source.Query(
+            "SELECT pg_catalog.pg_current_wal_insert_lsn() "
+            + "WHERE NOT pg_catalog.pg_is_in_recovery()"));
+        long needed = common.GrowthBytes(
+            Files.Names(wal), source.ListWal(), Wal.ParseLsn(position) ?? 0);
+        if (Disk.FreeBytesIfBelow(wal, needed) is { } free)
+        {
+            LacksRoom = true;
+            throw new IOException(
+                $"a rewind needs {TextTable.Size(needed)} for the primary's WAL, and "
+                + $"{TextTable.Size(free)} are free in pg_wal");
         }
     }
 
@@ -190,7 +240,6 @@ internal sealed partial class Rewind(
 
     private void RunKeepingWal(Source source, string shelter)
     {
-        const string OwnWal = $"{Target}/{Wal.Directory}";
         var common = FindCommonWal(source, Target);
         common = common?.TryKeep(OwnWal, shelter) == true ? common : null;
 

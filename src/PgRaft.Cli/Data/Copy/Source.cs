@@ -27,6 +27,9 @@ internal sealed class Source(IToolRunner runner, ConnectionString login, string 
         "SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file("
         + $"'{path}'::text, 0::bigint, 1048576::bigint, true), 'hex'::text)")));
 
+    /// <summary>Returns the entries of the source's pg_wal.</summary>
+    public string[] ListWal() => Query("SELECT pg_catalog.pg_ls_dir('pg_wal'::text, true, false)");
+
     public ControlFile? ReadControl(string directory) => ControlFile.Read(runner, directory);
 
     public void Identify()
