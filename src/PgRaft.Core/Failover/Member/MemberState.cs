@@ -60,6 +60,7 @@ public sealed class MemberState
     private long _reasonSinceMs;
     private bool _hasOrderedRestart;
     private string? _failure;
+    private string? _lastTurnsFailure;
     private (long AtMs, long Epoch, long ReportedEpoch, bool MayCommit, bool IsHeld) _asked;
     private bool _hasAnswer;
     private long _toldEpoch;
@@ -109,6 +110,13 @@ public sealed class MemberState
         var move = _failure is null
             ? Next(input, nowMs)
             : new Move(MemberPhase.LeftAlone) { Note = _failure };
+
+        // A turn that has failed has not asked to rejoin, so the leader has refused nothing yet.
+        if (move is { WantsToRejoin: true, Note: not null } && _lastTurnsFailure is not null)
+        {
+            move = move with { Note = _lastTurnsFailure };
+        }
+
         _reasonSinceMs = move.Reason == _move.Reason ? _reasonSinceMs : nowMs;
         _move = move;
 
@@ -371,7 +379,7 @@ public sealed class MemberState
         PauseMs = server.IsEnding || (_move.IsBusy && nowMs - _stateSinceMs < BusyLimitMs)
             ? _busyPauseMs
             : IdlePauseMs(state);
-        (_failure, _hasOrderedRestart) = (null, false);
+        (_lastTurnsFailure, _failure, _hasOrderedRestart) = (_failure, null, false);
         _draining.EndTurn();
         return new MemberOrder.Ask(WithEvidence(report, input, nowMs));
     }
