@@ -49,6 +49,20 @@ public sealed class WitnessTests : ProgramTest
         Assert.Equal("6", await second.SqlAsync("SELECT sum(i) FROM t"));
     }
 
+    // A restore gives a cluster new secrets, so its former witness is one of another cluster.
+    [Fact]
+    public async Task The_witness_of_another_cluster_is_told_how_to_join()
+    {
+        var (_, invitation) = await NewClusterAsync();
+        var witness = await NewSiteAsync();
+        Directory.CreateDirectory(witness.Data);
+        File.WriteAllText($"{witness.Data}/witness.conf", "");
+        await Command.GiveToServerUserAsync(witness.Data);
+
+        await witness.ExpectAsync(
+            3, "pgraft remove --here", [.. witness.Join(invitation), "--witness"]);
+    }
+
     [Fact]
     public async Task Two_commands_change_a_limit_on_both_servers()
     {

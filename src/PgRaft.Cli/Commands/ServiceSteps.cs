@@ -18,7 +18,10 @@ internal sealed class ServiceSteps(
         {
             throw new CommandException(
                 ExitCode.Refused, $"\"{own.Home}\" is not empty, and no {what}",
-                "Name another directory with -D.");
+                OwnService.In(own.Home) == service
+                    ? $"It has a {service.Verb} of another cluster, or from before a restore. Run "
+                        + "\"pgraft remove --here\" first, or name another directory with -D."
+                    : "Name another directory with -D.");
         }
     }
 
