@@ -183,6 +183,24 @@ public sealed class RestoreRefusalTests : LivedInTest
     }
 
     [Fact]
+    public async Task A_tablespace_without_room_is_not_called_the_database()
+    {
+        await using var disk = await SmallDisk.TryMountAsync("4m");
+        Assert.SkipWhen(disk is null, "only root can mount a disk");
+        string data = await TestRun.NewDirectoryAsync("data");
+        File.WriteAllText($"{data}/PG_VERSION", "15\n");
+        Directory.CreateDirectory($"{data}/pg_tblspc");
+        File.CreateSymbolicLink($"{data}/pg_tblspc/16384", disk.Path);
+        Directory.CreateDirectory($"{disk.Path}/PG_15_1");
+        File.WriteAllBytes($"{disk.Path}/PG_15_1/16385", new byte[3 << 20]);
+
+        var refusal = Assert.Throws<CommandException>(
+            () => CopyTablespaces.RequireRoom(new(data, data), 5 << 20));
+
+        Assert.StartsWith("this disk's part of the database has 3", refusal.Message);
+    }
+
+    [Fact]
     public async Task A_failover_during_the_recovery_stops_the_restore()
     {
         var site = await StartWithBackupAsync(2);

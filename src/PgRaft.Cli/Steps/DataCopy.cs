@@ -68,14 +68,14 @@ internal sealed partial class DataCopy(Journal journal, Installation installatio
     public static void RequireRoom(LocalServer server, Session primary) =>
         RequireRoom(server.Data, (long)primary.Value("pg_tablespace_size('pg_default')")!);
 
-    public static void RequireRoom(string directory, long needed)
+    public static void RequireRoom(string directory, long needed, string what = "the database")
     {
         long free = new DriveInfo(Files.NearestExisting(directory)).AvailableFreeSpace;
         if (free < needed)
         {
             throw new CommandException(
                 ExitCode.Refused,
-                $"the database has {TextTable.Size(needed)}, and "
+                $"{what} has {TextTable.Size(needed)}, and "
                     + $"{TextTable.Size(free)} are free for it",
                 $"Make room for \"{directory}\".");
         }

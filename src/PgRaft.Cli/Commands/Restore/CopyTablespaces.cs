@@ -36,7 +36,9 @@ internal sealed partial class CopyTablespaces(string directory, Places? places)
         parts.Insert(0, (member.Data, bytes - parts.Sum(part => part.Bytes)));
         foreach (var disk in parts.GroupBy(p => Libc.Stat(Files.NearestExisting(p.Path)).Device))
         {
-            DataCopy.RequireRoom(disk.First().Path, Math.Min(bytes, disk.Sum(part => part.Bytes)));
+            DataCopy.RequireRoom(
+                disk.First().Path, Math.Min(bytes, disk.Sum(part => part.Bytes)),
+                disk.Count() == parts.Count ? "the database" : "this disk's part of the database");
         }
     }
 
