@@ -102,11 +102,13 @@ public sealed class EarlierLifeTests
         await cluster.LeaderAsync();
     }
 
-    // It was the only founder, and others were added.
+    // It was the only founder, and others were added. They must reach it within three election
+    // timeouts, so the cluster has the usual timeout of several members.
     [Fact]
     public async Task An_emptied_only_founder_does_not_lead_beside_the_others()
     {
-        await using var cluster = await TestCluster.FoundAsync(1);
+        await using var cluster = await TestCluster.FoundAsync(
+            1, electionTimeout: TestCluster.LongTimeoutMs);
         cluster[1].InitialCluster = cluster.InitialCluster;
         foreach (int nodeId in new[] { 2, 3 })
         {
