@@ -48,6 +48,7 @@ public sealed partial class RewindCostTests : ServerTest
     [InlineData(false)]
     [InlineData(true)]
     [Trait("Category", "long")]
+    [Trait("Segments", "default")]
     public async Task Data_is_copied_where_that_costs_less_and_works(bool copyFails)
     {
         var cluster = await StartAsync();
