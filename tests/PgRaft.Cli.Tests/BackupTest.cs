@@ -48,6 +48,26 @@ public abstract class BackupTest : ProgramTest
             .Any(file => File.ReadAllText(file).Split('\0', 2)[1].Contains(text)),
         TimeSpan.FromSeconds(90));
 
+    /// <summary>Waits until the repository has a heartbeat of the primary's timeline and
+    /// generation, and returns its path.</summary>
+    private protected async Task<string> AwaitHeartbeatAsync(Site primary)
+    {
+        string pattern = await primary.SqlAsync("""
+            SELECT format(
+                '%s.%s.*.alive', left(pg_walfile_name(pg_current_wal_lsn()), 8),
+                pgraft.get_generation())
+            """);
+        string[] found = await Poll.UntilAsync(
+            $"the repository has the heartbeat {pattern}",
+            async () =>
+            {
+                await primary.SqlAsync("SELECT pgraft.inspect_host()");
+                return Directory.GetFiles(Repo, pattern, SearchOption.AllDirectories);
+            },
+            files => files is [_, ..], TimeSpan.FromSeconds(90));
+        return found[0];
+    }
+
     /// <summary>A host that has pgBackRest. The server's user may not be able to read the tree.
     /// </summary>
     private protected async Task<Site> NewHostAsync()

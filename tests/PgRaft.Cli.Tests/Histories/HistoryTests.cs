@@ -232,17 +232,6 @@ public sealed class HistoryTests : BackupTest
         () => site.SqlAsync("SELECT now() > restorable_from FROM pgraft.backup_plan"),
         answer => answer == "t");
 
-    private async Task AwaitHeartbeatAsync(Site primary)
-    {
-        string segment = await primary.SqlAsync("SELECT pg_walfile_name(pg_current_wal_lsn())");
-        await Poll.UntilAsync(
-            "the repository has a heartbeat of its timeline",
-            () => primary.SqlAsync("SELECT pgraft.inspect_host()"),
-            _ => Directory.GetFiles(Repo, $"{segment[..8]}.*.alive", SearchOption.AllDirectories)
-                is [_, ..],
-            TimeSpan.FromSeconds(90));
-    }
-
     private async Task<string> PushAsync(Site site, string path, string kind)
     {
         string repo = $"{Repo} {kind}";

@@ -182,7 +182,7 @@ public sealed class YearTests : LivedInTest
             "recover" => day.LoseMajorityAsync(),
             "upgrade --back" => day.UpgradeAndGoBackAsync(primary),
             "upgrade --finish" => day.UpgradeAsync(primary),
-            "backup end" => EndAndResumeBackupsAsync(),
+            "backup end" => EndAndResumeBackupsAsync(primary),
             "restore --separate" => RehearseAsync(),
             _ => ReceiveGuestAsync(text, primary),
         };
@@ -213,8 +213,11 @@ public sealed class YearTests : LivedInTest
         await Owned.Pop().DisposeAsync();
     }
 
-    private async Task EndAndResumeBackupsAsync()
+    private async Task EndAndResumeBackupsAsync(Site primary)
     {
+        // Right after a recovery the last heartbeat is the old cluster's, which may still run.
+        // The repository would then be refused for three minutes.
+        await AwaitHeartbeatAsync(primary);
         await _person.CompleteAsync(Any(Sites), ["backup", "end"], _random.Next(3));
         await _person.CompleteAsync(
             Any(Sites), ["backup", "setup", "--repo", Repo, .. _second], _random.Next(3));
