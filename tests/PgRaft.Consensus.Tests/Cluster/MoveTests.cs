@@ -16,7 +16,11 @@ public sealed class MoveTests
     public async Task A_move_ends_with_the_leadership_that_began_it()
     {
         await using var network = new FaultyNetwork();
-        await using var cluster = new TestCluster { Network = network, ElectionTimeout = 500 };
+        await using var cluster = new TestCluster
+        {
+            Network = network,
+            ElectionTimeout = TestCluster.LongTimeoutMs,
+        };
         cluster.AddMany(3);
 
         // It waits for as long as its own timeout for an answer from the new address.
