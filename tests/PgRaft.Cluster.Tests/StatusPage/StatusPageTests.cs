@@ -174,9 +174,11 @@ public sealed class StatusPageTests : StatusPageTest
         var leader = await cluster.LeaderAsync();
         var third = cluster.Servers.First(s => s != follower && s != leader);
 
+        // If the follower stood for election, the third member's answer counts for a while.
         await using var browser = await BrowserAsync(follower);
         var view = await PageView.UntilAsync(
-            browser.Page, "three members", v => v.Members.Length == 3);
+            browser.Page, "three members, and no answer of the other follower",
+            v => v.Members.Length == 3 && v.Member(third.NodeId)["Answers"] == Unknown);
 
         string[] names = ["Role", "Answers", "Lag", "Last contact", "Round trip", "Replication"];
         Assert.Equal(
