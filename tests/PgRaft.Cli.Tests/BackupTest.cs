@@ -41,12 +41,10 @@ public abstract class BackupTest : ProgramTest
     }
 
     /// <summary>Waits until the repository has a state of the cluster with that text.</summary>
-    private protected Task AwaitSavedAsync(Site primary, string text) => Poll.UntilAsync(
-        $"the repository has a state with \"{text}\"",
-        () => primary.SqlAsync("SELECT pgraft.inspect_host()"),
-        _ => Directory.GetFiles($"{Repo}/archive", "0*.pgraft", SearchOption.AllDirectories)
-            .Any(file => File.ReadAllText(file).Split('\0', 2)[1].Contains(text)),
-        TimeSpan.FromSeconds(90));
+    private protected Task AwaitSavedAsync(Site primary, string text) => AwaitFileAsync(
+        primary, $"a state with \"{text}\"",
+        () => Directory.GetFiles($"{Repo}/archive", "0*.pgraft", SearchOption.AllDirectories)
+            .FirstOrDefault(file => File.ReadAllText(file).Split('\0', 2)[1].Contains(text)));
 
     /// <summary>Waits until the repository has a heartbeat of the primary's timeline and
     /// generation, and returns its path.</summary>
@@ -57,15 +55,9 @@ public abstract class BackupTest : ProgramTest
                 '%s.%s.*.alive', left(pg_walfile_name(pg_current_wal_lsn()), 8),
                 pgraft.get_generation())
             """);
-        string[] found = await Poll.UntilAsync(
-            $"the repository has the heartbeat {pattern}",
-            async () =>
-            {
-                await primary.SqlAsync("SELECT pgraft.inspect_host()");
-                return Directory.GetFiles(Repo, pattern, SearchOption.AllDirectories);
-            },
-            files => files is [_, ..], TimeSpan.FromSeconds(90));
-        return found[0];
+        return await AwaitFileAsync(
+            primary, $"the heartbeat {pattern}",
+            () => Directory.GetFiles(Repo, pattern, SearchOption.AllDirectories).FirstOrDefault());
     }
 
     /// <summary>A host that has pgBackRest. The server's user may not be able to read the tree.
@@ -133,4 +125,16 @@ public abstract class BackupTest : ProgramTest
         File.SetUnixFileMode($"{Tool}.new", File.GetUnixFileMode(Tool));
         File.Move($"{Tool}.new", Tool, overwrite: true);
     }
+
+    // The primary is asked for an inspection each time, which writes what is due.
+    private static async Task<string> AwaitFileAsync(
+        Site primary, string what, Func<string?> find) =>
+        (await Poll.UntilAsync(
+            $"the repository has {what}",
+            async () =>
+            {
+                await primary.SqlAsync("SELECT pgraft.inspect_host()");
+                return find();
+            },
+            path => path is not null, TimeSpan.FromSeconds(90)))!;
 }

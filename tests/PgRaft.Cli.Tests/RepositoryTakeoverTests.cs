@@ -16,7 +16,8 @@ public sealed class RepositoryTakeoverTests : BackupTest
 
         // A heartbeat of this cluster may still be under way, so the other's is the later one.
         string other = $"{Path.GetDirectoryName(own)}/00000001.9-09c4e2f07a55b3d1.sync.alive";
-        await Command.TryRunAsServerUserAsync("cp", own, other);
+        var copy = await Command.TryRunAsServerUserAsync("cp", own, other);
+        Assert.True(copy.Status == 0, copy.Output);
         File.SetLastWriteTimeUtc(other, DateTime.UtcNow.AddMinutes(1));
         await site.ExpectAsync(3, "wait three minutes", setup);
 
