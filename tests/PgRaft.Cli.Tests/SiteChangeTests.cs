@@ -42,6 +42,28 @@ public sealed class SiteChangeTests : PoolerTest
             "SELECT pgraft_kv_get('key') FROM pg_replication_slots WHERE slot_name = 'feed'"));
     }
 
+    [Fact]
+    [Trait("Category", "slow")]
+    public async Task Sites_change_roles_although_their_postmasters_miss_the_workers_restart()
+    {
+        var sites = await NewSitesAsync(1);
+        string library = await PreloadedLibrary.CompileAsync("PgRaft.Cli.Tests/long_sleep.c");
+        foreach (var site in sites)
+        {
+            var restart = await Command.TryRunAsServerUserAsync(
+                "env", $"LD_PRELOAD={library}", $"{TestRun.BinDirectory}/pg_ctl", "restart", "-D",
+                site.Config, "-l", $"{site.Root}/log");
+            Assert.True(restart.Status == 0, restart.Output);
+        }
+
+        await sites[0].AwaitAsync(6, "replica  0 B", "status");
+
+        // A step that fails is repeated, so the whole command would hide this one's failure.
+        Assert.Equal("", await TaskAsync(sites[1], "2 listen"));
+        await sites[1].ExpectAsync(0, "Node 2 is the primary", Verb, "B");
+        await AssertRolesAsync(sites[1], "2");
+    }
+
     [Theory]
     [Trait("Category", "long")]
     [InlineData("sync")]

@@ -294,7 +294,11 @@ internal sealed class SiteChange(
         {
             AskOnce(server, $"{SiteHost.BeReplica} {_plan.ReplicaOf}");
             string? reason = WhyNotFollowing(RowOf(server)!);
-            if (reason is null && isLast)
+            if (reason is not null)
+            {
+                SiteHost.Wake(cluster, server.Server);
+            }
+            else if (isLast)
             {
                 AskOnce(server, SiteHost.CopyState);
             }

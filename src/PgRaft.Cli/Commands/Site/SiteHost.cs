@@ -1,6 +1,9 @@
 // One host's part in a change of site, as a task of its server. It changes pgraft.replica_of and
 // reloads, which restarts only the worker and the WAL receiver. So it needs no root.
 //
+// The postmaster of PostgreSQL 14 and 15 can sleep past the time for that restart, until its next
+// connection. So whoever waits for the new worker opens a new session in each turn.
+//
 // The journal says "member" only once the server has its vote. Until then "pgraft recover" begins
 // from the read replica's copy of the state, because the server has no Raft log yet.
 // Threading: one thread, under the host's lock. Failure: CommandException; each step can be
@@ -68,6 +71,19 @@ internal sealed class SiteHost(LocalServer server, Output output)
         }
     }
 
+    /// <summary>Wakes the postmaster there, for a caller that waits for the new worker.</summary>
+    public static void Wake(ClusterAccess cluster, Endpoint at)
+    {
+        try
+        {
+            cluster.Login!.Open(at, Session.Brief).Dispose();
+        }
+        catch (CommandException)
+        {
+            // A refused login wakes it too, and the leader tells what is wrong with that server.
+        }
+    }
+
     public string Answer(string request)
     {
         string[] words = request.Split(' ');
@@ -89,7 +105,7 @@ internal sealed class SiteHost(LocalServer server, Output output)
                     FactsOf(journal.Membership.Member, local), SiteJson.Default.SiteFacts);
             case [Listen]:
                 Configure(local, null);
-                Wait.For(output, Limit, () => WhyNotListening(RaftOf(local)));
+                Wait.For(output, Limit, WhyNotListening);
                 return "";
             case [BeMember]:
                 Configure(local, null);
@@ -128,8 +144,18 @@ internal sealed class SiteHost(LocalServer server, Output output)
         }
     }
 
-    private static string? WhyNotListening(Endpoint raft)
+    private static void Note(Journal journal, string? members)
     {
+        var member = journal.Membership.Member;
+        journal.Membership.Member =
+            member with { ReplicaOf = members, DelayMs = members is null ? null : member.DelayMs };
+        journal.Save();
+    }
+
+    private string? WhyNotListening()
+    {
+        using var fresh = HostLogin.Open(server);
+        var raft = RaftOf(fresh);
         try
         {
             using var client = new TcpClient(raft.Host, raft.Port);
@@ -139,14 +165,6 @@ internal sealed class SiteHost(LocalServer server, Output output)
         {
             return $"its worker does not listen at {raft}; see its log: {e.Message}";
         }
-    }
-
-    private static void Note(Journal journal, string? members)
-    {
-        var member = journal.Membership.Member;
-        journal.Membership.Member =
-            member with { ReplicaOf = members, DelayMs = members is null ? null : member.DelayMs };
-        journal.Save();
     }
 
     private SiteFacts FactsOf(LocalMember member, Session local)
