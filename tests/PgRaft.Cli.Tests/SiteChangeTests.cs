@@ -46,22 +46,28 @@ public sealed class SiteChangeTests : PoolerTest
     [Trait("Category", "slow")]
     public async Task Sites_change_roles_although_their_postmasters_miss_the_workers_restart()
     {
-        var sites = await NewSitesAsync(1);
-        string library = await PreloadedLibrary.CompileAsync("PgRaft.Cli.Tests/long_sleep.c");
-        foreach (var site in sites)
-        {
-            var restart = await Command.TryRunAsServerUserAsync(
-                "env", $"LD_PRELOAD={library}", $"{TestRun.BinDirectory}/pg_ctl", "restart", "-D",
-                site.Config, "-l", $"{site.Root}/log");
-            Assert.True(restart.Status == 0, restart.Output);
-        }
+        var (first, invitation) = await NewClusterAsync();
+        var (delayed, next) = (await NewSiteAsync(), await NewSiteAsync());
+        await delayed.ExpectAsync(0, "has joined", delayed.Join(invitation));
+        await next.ExpectAsync(0, "has joined", [.. next.Join(invitation), "--replica"]);
 
-        await sites[0].AwaitAsync(6, "replica  0 B", "status");
+        // Any other future read replica is woken by the attempts of its WAL receiver.
+        await delayed.SqlAsync("ALTER SYSTEM SET recovery_min_apply_delay = '1h'");
+        await RestartToOversleepAsync(delayed);
+        await RestartToOversleepAsync(next);
+        await first.AwaitAsync(6, "its replay is delayed", "status");
+        await first.SqlAsync("INSERT INTO t VALUES (2)");
+        await Poll.UntilAsync(
+            "the read replica follows",
+            () => first.SqlAsync(
+                "SELECT note IS NULL AND lag_bytes = 0 FROM pgraft.cluster WHERE node_id = 3"),
+            answer => answer == "t");
 
-        // A step that fails is repeated, so the whole command would hide this one's failure.
-        Assert.Equal("", await TaskAsync(sites[1], "2 listen"));
-        await sites[1].ExpectAsync(0, "Node 2 is the primary", Verb, "B");
-        await AssertRolesAsync(sites[1], "2");
+        string printed = await next.ExpectAsync(0, "Node 3 is the primary", Verb, "3");
+
+        // A step that has failed is repeated, so only the reasons for waiting tell of it.
+        Assert.DoesNotContain("does not listen", printed);
+        Assert.Equal("3", await next.SqlAsync(Voters));
     }
 
     [Theory]
@@ -135,6 +141,15 @@ public sealed class SiteChangeTests : PoolerTest
 
     private static Task<string> TaskAsync(Site site, string request) =>
         site.TrySqlAsync($"SELECT pgraft.run_task('site', '{request}')");
+
+    private static async Task RestartToOversleepAsync(Site site)
+    {
+        string library = await PreloadedLibrary.CompileAsync("PgRaft.Cli.Tests/long_sleep.c");
+        var restart = await Command.TryRunAsServerUserAsync(
+            "env", $"LD_PRELOAD={library}", $"{TestRun.BinDirectory}/pg_ctl", "restart", "-D",
+            site.Config, "-l", $"{site.Root}/log");
+        Assert.True(restart.Status == 0, restart.Output);
+    }
 
     private static async Task AssertRolesAsync(Site member, string voters)
     {
