@@ -85,10 +85,11 @@ internal sealed class Greetings(
         return mine;
     }
 
-    /// <summary>Whether this node is a member and has never met another.</summary>
+    /// <summary>Whether this node is a member, and has not met another since its start or as a
+    /// member.</summary>
     public bool NeedsGreeting(int nodeId) =>
         membership.ClusterIncarnation is not 0 and var incarnation
-        && knownPeers.DataDirOf(nodeId, incarnation) == Guid.Empty;
+        && (versions.Of(nodeId) is null || knownPeers.DataDirOf(nodeId, incarnation) == Guid.Empty);
 
     /// <summary>A node that this one has called has answered.</summary>
     public void HeardAnswer(MemberAddress from, Hello theirs)

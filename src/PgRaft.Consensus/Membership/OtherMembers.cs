@@ -108,9 +108,10 @@ internal sealed class OtherMembers(
         }
     }
 
-    /// <summary>Connects to the members that this node has never met.</summary>
-    /// <remarks>Followers have no other reason to connect, and the leader may be gone when one of
-    /// them comes back with an empty data_dir. Not before there is a leader: then most members run.
+    /// <summary>Connects to the members that this node has not met since its start.</summary>
+    /// <remarks>Followers have no other reason to connect. The leader may be gone when one of them
+    /// comes back with an empty data_dir, and after an upgrade the others would go on showing this
+    /// node's old version. Not before there is a leader: then most members run.
     /// An unreachable member is tried again by its Peer.</remarks>
     public void GreetUnknown()
     {

@@ -55,6 +55,28 @@ public sealed class VersionTests
         await cluster.PutAsync("k", "after a failover");
     }
 
+    // Neither follower has a request for the other, or a broken connection to make again.
+    [Fact]
+    public async Task Followers_that_were_upgraded_in_turn_know_each_others_new_version()
+    {
+        await using var cluster = await ThreeAsync(n => n.Version = "1.0");
+        await cluster.PutAsync("k", "v");
+        await cluster.AgreeAsync();
+        var (_, followers) = await cluster.RolesAsync();
+        foreach (var follower in followers)
+        {
+            await follower.StopAsync();
+            follower.Version = "1.1";
+            await follower.StartAsync(TestCluster.Limit);
+            await cluster.AgreeAsync();
+        }
+
+        await cluster.UntilAsync(
+            () => cluster.Nodes.All(node => node.Node.GetFacts().Peers
+                .All(peer => peer.Version == cluster[peer.Address.NodeId].Version)),
+            "each member to know the version of each");
+    }
+
     // A member knocks many times a second. It is refused by both, and both say it once.
     [Fact]
     public async Task A_member_that_is_too_new_is_refused_and_named_once()
