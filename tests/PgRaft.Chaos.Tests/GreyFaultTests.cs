@@ -147,12 +147,7 @@ public sealed class GreyFaultTests
 
             // The primary now hands Raft leadership over. A fault that began meanwhile would meet
             // an election, which needs working disks and links.
-            var primary = await cluster.SettledAsync(Patience);
-            await Poll.UntilAsync(
-                "a standby is the Raft leader", () => cluster.Servers.LeaderAsync(Patience),
-                leader => leader != primary, Patience);
-
-            await harm(new(kind, hosts, cluster, await cluster.SettledAsync(Patience), load));
+            await harm(new(kind, hosts, cluster, await cluster.HandedOverAsync(Patience), load));
 
             await cluster.SettledAsync(Patience);
             await load.GoesOnAsync();

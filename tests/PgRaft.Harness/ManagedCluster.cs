@@ -163,6 +163,18 @@ internal sealed class ManagedCluster(TestCluster servers) : IAsyncDisposable
             return leader == server;
         });
 
+    /// <summary>The primary, once it has handed Raft leadership to a standby. It does so about a
+    /// second after the set-up, and during that election no server knows the cluster's state.
+    /// </summary>
+    public async Task<TestServer> HandedOverAsync(TimeSpan? deadline = null)
+    {
+        var primary = await SettledAsync(deadline);
+        await Poll.UntilAsync(
+            "a standby is the Raft leader", () => Servers.LeaderAsync(deadline),
+            leader => leader != primary, deadline);
+        return await SettledAsync(deadline);
+    }
+
     /// <summary>Restarts the servers that have a pending setting; returns the outcome.</summary>
     public async Task<string> RestartAsync(TimeSpan? deadline = null)
     {

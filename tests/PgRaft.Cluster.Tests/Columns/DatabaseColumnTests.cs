@@ -17,7 +17,7 @@ public sealed class DatabaseColumnTests : ServerTest
     {
         var cluster = await ManagedCluster.StartAsync();
         Keep(cluster.Servers);
-        var primary = cluster.Servers[1];
+        var primary = await cluster.HandedOverAsync();
         Assert.Equal(2, await primary.ScalarAsync<int>("SELECT pgraft.find_node('2')"));
         await primary.ExecuteAsync("INSERT INTO probe VALUES (7)");
         await Poll.UntilAsync(
