@@ -8,6 +8,9 @@
  */
 #include "replication/replication.h"
 
+#include <unistd.h>
+
+#include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "catalog/pg_control.h"
@@ -67,14 +70,38 @@ pgraft_find_oldest_wal(void)
 	return oldest * wal_segment_size;
 }
 
-/* The position from which a primary has all WAL of its history, without a gap. */
+/*
+ * Raises "oldest" to the start of the last timeline that lacks its first file.  A WAL sender reads
+ * the end of a timeline only from the next one's file.  If that timeline has ended in the same
+ * segment, an archive or a copy has given this server only a later one's.
+ */
+static XLogRecPtr
+skip_unsendable_timelines(XLogRecPtr oldest)
+{
+	ListCell   *cell;
+	char		path[MAXPGPATH];
+
+	foreach(cell, readTimeLineHistory(pgraft_timeline()))
+	{
+		TimeLineHistoryEntry *entry = lfirst(cell);
+
+		if (entry->begin <= oldest || XLogSegmentOffset(entry->begin, wal_segment_size) == 0)
+			continue;
+		XLogFilePath(path, entry->tli, entry->begin / wal_segment_size, wal_segment_size);
+		if (access(path, F_OK) != 0)
+			oldest = entry->begin;
+	}
+	return oldest;
+}
+
+/* The position from which a primary can send all WAL of its history, without a gap. */
 XLogRecPtr
 pgraft_find_unbroken_wal(void)
 {
 	XLogSegNo	oldest = (pgraft_flushed_lsn() - 1) / wal_segment_size;
 
 	(void) pgraft_find_gap(pgraft_timeline(), &oldest, 1);
-	return oldest * wal_segment_size;
+	return skip_unsendable_timelines(oldest * wal_segment_size);
 }
 
 /*
