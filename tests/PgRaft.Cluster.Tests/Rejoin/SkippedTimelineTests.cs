@@ -9,6 +9,8 @@ namespace PgRaft.Cluster.Tests;
 [Trait("Category", "slow")]
 public sealed class SkippedTimelineTests : ServerTest
 {
+    // A former primary may need a rewind, which waits until the others form a majority without it.
+    private const int Members = 5;
     private const string Segment = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 9)";
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(90);
@@ -16,7 +18,7 @@ public sealed class SkippedTimelineTests : ServerTest
     [Fact]
     public async Task A_standby_that_needs_the_missing_file_of_a_short_timeline_is_copied()
     {
-        var cluster = await ManagedCluster.StartAsync();
+        var cluster = await ManagedCluster.StartAsync(Members);
         string segment = await SkipTimelineAsync(cluster);
         var behind = cluster.Servers[3];
 
@@ -31,7 +33,7 @@ public sealed class SkippedTimelineTests : ServerTest
     public async Task A_standby_gets_past_a_short_timeline_with_a_later_file_from_the_archive()
     {
         var archive = new WalArchive();
-        var cluster = await ManagedCluster.StartAsync(configure: s => archive.Configure(s));
+        var cluster = await ManagedCluster.StartAsync(Members, s => archive.Configure(s));
         string segment = await SkipTimelineAsync(cluster);
         var (primary, behind) = (cluster.Servers[1], cluster.Servers[3]);
         await primary.ExecuteAsync("SELECT pg_switch_wal()");
