@@ -7,7 +7,7 @@ make_guard_whose_test_hangs()
     mkdir -p bin built/{guards,logs,passed,verdicts,tests/mutations,tests/PgRaft.Consensus.Tests/bin/Release/net11.0}
     printf 'name   a guard\ntest   It_hangs\n' >built/tests/mutations/mutations.txt
     mkfifo begun never
-    printf '#!/bin/sh\nexec flock running sh -c "echo >begun; read -r _ <never"\n' | install /dev/stdin bin/dotnet
+    printf '#!/bin/sh\nexec flock --no-fork running sh -c "echo >begun; read -r _ <never"\n' | install /dev/stdin bin/dotnet
     exec 7<>begun 8<>never
     trap 'echo >&8' EXIT
 }

@@ -46,9 +46,11 @@ explicit_of() {
 }
 
 # seconds, library of tests, options of xunit... Ctrl-C does not reach the process group that timeout
-# makes, so the test is told to end with the shell that waits for it.
+# makes, so the test is told to end with the shell that waits for it. It also ends with timeout, which
+# does not pass on a signal that comes right after its fork.
 run_tests() {
-    setpriv --pdeathsig TERM timeout --kill-after=10 "$1" dotnet "$2" -noLogo -noColor "${@:3}" </dev/null 2>&1 &
+    setpriv --pdeathsig TERM timeout --kill-after=10 "$1" \
+        setpriv --pdeathsig TERM dotnet "$2" -noLogo -noColor "${@:3}" </dev/null 2>&1 &
     wait $!
 }
 
