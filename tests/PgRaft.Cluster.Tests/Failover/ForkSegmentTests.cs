@@ -85,6 +85,11 @@ public sealed class ForkSegmentTests : ServerTest
         Assert.Equal(
             File.ReadAllText($"{_archive.Location}/{Third}"),
             File.ReadAllText($"{primary.DataDirectory}/pg_wal/{Third}"));
+
+        // The primary has no file of the empty timeline, and this cluster has no restore_command.
+        await cluster.Servers[2].StartAsync();
+        await cluster.FollowedAsync(primary, Patience);
+        Assert.Contains("(clone)", cluster.Servers[3].Log(), StringComparison.Ordinal);
     }
 
     // Node 3 misses the row 7. Node 2 becomes the primary, and is lost when the successor has
