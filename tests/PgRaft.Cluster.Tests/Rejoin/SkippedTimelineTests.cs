@@ -1,6 +1,6 @@
-// A whole timeline lies within one segment, and the primary has only a later timeline's file of that
-// segment, as a server does that has got it from an archive. PostgreSQL sends the end of a timeline
-// only from the file of the very next one.
+// A whole timeline lies within one segment, and the primary has only a later timeline's file of
+// that segment, as a server does that has got it from an archive. PostgreSQL sends the end of a
+// timeline only from the file of the very next one.
 using PgRaft.Cluster.Tests.Harness;
 using PgRaft.Cluster.Tests.Support;
 
