@@ -90,6 +90,19 @@ public sealed class DatabaseRunTests
         Assert.Matches("unflushed files that power failures have lost: [1-9]", report);
     }
 
+    // The run flushes only the members' disks, so these have what their join has flushed.
+    [Fact]
+    [Trait("Category", "release")]
+    public async Task A_witness_and_replicas_that_have_just_joined_survive_a_power_failure()
+    {
+        var (status, report) = await RunWithPowerAsync(
+            "--seconds", "1", "--seed", "1", "--faults", "power-all", "--witness",
+            "--replicas", "2");
+
+        Assert.True(status == 0, report);
+        Assert.Matches("unflushed files that power failures have lost: [1-9]", report);
+    }
+
     [Fact]
     public async Task The_control_without_flushes_loses_commits_in_a_power_failure()
     {

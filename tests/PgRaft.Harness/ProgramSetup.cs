@@ -84,7 +84,8 @@ internal sealed partial class ProgramSetup
                 .. options,
             ]);
         server.FindPostmaster();
-        bool differs = TakeMemberSettings(server, wanted, _ofFirst) | RestoreMainFile(server);
+        bool differs =
+            TakeMemberSettings(server, wanted, _ofFirst) | await RestoreMainFileAsync(server);
         if (server.Settings["pgraft.node_id"].Trim('\'') != Number(nodeId))
         {
             throw new InvalidOperationException($"Node {nodeId} has joined with another id.");
@@ -168,12 +169,12 @@ internal sealed partial class ProgramSetup
     }
 
     // A join puts most of the first server's settings there. Returns whether it has put any.
-    private bool RestoreMainFile(TestServer server)
+    private async Task<bool> RestoreMainFileAsync(TestServer server)
     {
         string file = Path.Combine(server.DataDirectory, "postgresql.conf");
         string copied = File.ReadAllText(Path.Combine(_first.DataDirectory, "postgresql.conf"));
         bool differs = File.ReadAllText(file) != copied;
-        File.WriteAllText(file, copied);
+        await server.WriteFileAsync(file, copied);
         return differs;
     }
 

@@ -275,18 +275,20 @@ public sealed partial class TestServer : IAsyncDisposable
         }
     }
 
-    private async Task WriteAsync(string file, IEnumerable<KeyValuePair<string, string>> settings)
+    /// <summary>Writes a file, and flushes it on a volume, which may lose its power.</summary>
+    internal async Task WriteFileAsync(string file, string text)
     {
-        var text = string.Concat(settings.Select(setting => $"{setting.Key} = {setting.Value}\n"));
         await File.WriteAllTextAsync(file, text);
-
-        // A volume may lose its power.
         if (Place.Volume is not null)
         {
             using var written = File.OpenHandle(file, FileMode.Open, FileAccess.Write);
             RandomAccess.FlushToDisk(written);
         }
     }
+
+    private Task WriteAsync(string file, IEnumerable<KeyValuePair<string, string>> settings) =>
+        WriteFileAsync(
+            file, string.Concat(settings.Select(setting => $"{setting.Key} = {setting.Value}\n")));
 
     private async Task<CommandResult> TryStartAsItIsAsync()
     {
