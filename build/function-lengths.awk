@@ -20,7 +20,7 @@ open_line == 0 && is_opening($0) {
 }
 
 open_line > 0 {
-    if (indent_of($0) == open_indent && $0 ~ /^[ \t]*\}[;)]*$/) {
+    if (indent_of($0) == open_indent && $0 ~ /^[ \t]*\}/) {
         gsub(/^[ \t]+/, "", opened_by)
         printf "%d\t%s\t%d\t%s\n", FNR - open_line + 1, FILENAME, open_line, opened_by
         open_line = 0
