@@ -68,6 +68,7 @@ public sealed class PoolerFigureTests : PoolerTest
     [Fact]
     public async Task Pgrafts_part_stays_small_while_it_idles()
     {
+        await DropProgramFromCacheAsync();
         var pooler = await StartAsync();
         await (await PrimaryAsync()).ExpectAsync(0, "is the primary", "switchover");
         double before = ServerProcesses.ProcessorSeconds(pooler.Pid);
@@ -81,6 +82,15 @@ public sealed class PoolerFigureTests : PoolerTest
         TestContext.Current.TestOutputHelper?.WriteLine(
             $"resident: {resident / 1e6:F1} MB; processor: {share:P2}");
         Assert.InRange(resident, 1, ResidentLimitBytes);
+    }
+
+    // The kernel caches a file that was just copied in large pieces, and one read maps a whole
+    // piece. So the figure would depend on how the build has written the program. After this the
+    // program is read from the disk, as after a boot.
+    private static async Task DropProgramFromCacheAsync()
+    {
+        await Command.RunAsync("sync", Site.Program);
+        await Command.RunAsync("dd", $"if={Site.Program}", "iflag=nocache", "count=0");
     }
 
     private static TimeSpan Share(List<TimeSpan> times, double share) =>
