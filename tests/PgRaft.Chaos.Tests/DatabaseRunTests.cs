@@ -90,7 +90,8 @@ public sealed class DatabaseRunTests
         Assert.Matches("unflushed files that power failures have lost: [1-9]", report);
     }
 
-    // The run flushes only the members' disks, so these have what their join has flushed.
+    // A run does not flush the disks of a witness and of replicas, so they keep only the files that
+    // their join has flushed. A replica's postgresql.conf is not covered: the harness rewrites it.
     [Fact]
     [Trait("Category", "release")]
     public async Task A_witness_and_replicas_that_have_just_joined_survive_a_power_failure()
