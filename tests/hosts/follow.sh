@@ -80,7 +80,7 @@ step_all_hosts_follow_an_upgrade_and_its_way_back()
     await 180 on 1 'pgraft backup'
     run_for_all 1 upgrade
     require_followed "$MAJOR"
-    run_without_warning 2 'pgraft upgrade --back --all'
+    FORMER_PRIMARY=$(primary_host) run_without_warning 2 'pgraft upgrade --back --all'
     require_followed "$OLD_MAJOR"
 }
 

@@ -57,9 +57,12 @@ run_without_warning()
     has_not_warned
 }
 
+# FORMER_PRIMARY allows one warning: that the server of this host does not answer.  The way back from an
+# upgrade does not wait for that server's rewind, so it answers only if the rewind was quick.
 has_not_warned()
 {
-    ! grep -qiE 'warning|hint|error' <<<"$output" || fail "It has warned."
+    local allowed=${FORMER_PRIMARY:+Warning   10.0.1.1$FORMER_PRIMARY:5432 does not answer.}
+    ! grep -qiE 'warning|hint|error' <<<"${output/"$allowed"/}" || fail "It has warned."
 }
 
 printed()

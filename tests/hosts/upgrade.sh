@@ -202,7 +202,10 @@ step_one_command_on_each_host_upgrades_the_cluster_under_load()
 
 step_a_standby_takes_the_cluster_back()
 {
+    local FORMER_PRIMARY
+    FORMER_PRIMARY=$(primary_host)
     operate_block 2 back
+    unset FORMER_PRIMARY
     sql 2 'SELECT count(*) FROM written' -d shop >"$WORK/written"
     follow_as_printed 1 3
     require_only "$OLD_MAJOR" 1 2 3
