@@ -1,4 +1,4 @@
-// A check or a history whose session is ended, as a primary does when it has no permit any more.
+// A question whose session is ended, as a primary does when it has no permit any more.
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
@@ -25,19 +25,56 @@ public sealed class EndedDiagnosisTests : ProgramTest
         Assert.Equal("0", await site.SqlAsync(EndsLeft));
     }
 
-    // Ends so many of the next sessions that read the view. They are counted in files, because a
-    // diagnosis cannot write to the database.
-    private static Task<string> EndReadersAsync(Site site, string view, int count) =>
-        site.SqlAsync($"""
-            COPY (SELECT WHERE false) TO PROGRAM 'mkdir -p ends && cd ends && touch $(seq {count})';
-            CREATE OR REPLACE FUNCTION public.survives() RETURNS boolean LANGUAGE plpgsql AS $$
-            BEGIN
-                IF ({EndsLeft}) = 0 THEN RETURN true; END IF;
-                COPY (SELECT WHERE false) TO PROGRAM 'cd ends && rm $(ls | head -n 1)';
-                RETURN pg_terminate_backend(pg_backend_pid());
-            END $$;
+    // The witness keeps the majority, and has no server that could answer in the primary's place.
+    [Fact]
+    public async Task The_only_server_that_answers_is_asked_once_more_if_it_ends_the_session()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var second = await JoinAsync(invitation);
+        var witness = await NewSiteAsync();
+        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        await first.AwaitHealthyAsync();
+        await second.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.22"]);
+
+        await EndReadersAsync(first, "health", 3, FromAfar("%seen_by%"));
+        await second.ExpectAsync(4, "no member answers", "status");
+        Assert.Equal("1", await first.SqlAsync(EndsLeft));
+        await second.ExpectAsync(0, "KIND", "history");
+        Assert.Equal("0", await first.SqlAsync(EndsLeft));
+
+        // The way back of a move asks whether the cluster has a majority.
+        await SetEndsAsync(first, 1, FromAfar("%SELECT worker, quorum FROM%"));
+        await second.ExpectAsync(0, "Node 2 is at", "move", "--address", second.Address);
+        Assert.Equal("0", await first.SqlAsync(EndsLeft));
+    }
+
+    // The primary's own background jobs read the same view, through its local socket.
+    private static string FromAfar(string query) =>
+        $"inet_client_addr() IS NOT NULL AND current_query() LIKE '{query}'";
+
+    // Ends so many of the next sessions that read the view, and meet the condition.
+    private static async Task EndReadersAsync(
+        Site site, string view, int count, string condition = "true")
+    {
+        await SetEndsAsync(site, count, condition);
+        await site.SqlAsync($"""
             ALTER VIEW pgraft.{view} RENAME TO real_{view};
             CREATE VIEW pgraft.{view} AS
-                SELECT * FROM pgraft.real_{view} WHERE (SELECT public.survives())
+                SELECT * FROM pgraft.real_{view} WHERE (SELECT public.survives());
+            GRANT SELECT ON pgraft.{view} TO PUBLIC
+            """);
+    }
+
+    // The ends are counted in files, because a question cannot write to the database.
+    private static Task<string> SetEndsAsync(Site site, int count, string condition) =>
+        site.SqlAsync($"""
+            COPY (SELECT WHERE false) TO PROGRAM 'mkdir -p ends && cd ends && touch $(seq {count})';
+            CREATE OR REPLACE FUNCTION public.survives() RETURNS boolean
+            LANGUAGE plpgsql SECURITY DEFINER AS $$
+            BEGIN
+                IF NOT ({condition}) OR ({EndsLeft}) = 0 THEN RETURN true; END IF;
+                COPY (SELECT WHERE false) TO PROGRAM 'cd ends && rm $(ls | head -n 1)';
+                RETURN pg_terminate_backend(pg_backend_pid());
+            END $$
             """);
 }

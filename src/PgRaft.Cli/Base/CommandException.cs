@@ -27,6 +27,9 @@ internal sealed class CommandException(
     /// password.</summary>
     public bool IsLasting { get; init; }
 
+    /// <summary>Whether the server has ended the session. One that is silent has not.</summary>
+    public bool IsEndOfSession { get; init; }
+
     public static CommandException From(Exception error) => error switch
     {
         CommandException known => known,
@@ -34,11 +37,16 @@ internal sealed class CommandException(
             CodeOf(sql.SqlState), sql.MessageText.Replace("pgraft: ", ""), sql.Hint, sql.Detail)
         {
             SqlState = sql.SqlState,
+            IsEndOfSession = sql.SqlState == PostgresErrorCodes.AdminShutdown,
         },
         PgraftException core => new(ExitCode.Failed, core.Message, core.Hint, core.Detail),
         NpgsqlException => new(
             ExitCode.Unfinished, "the server did not answer, and the outcome is unknown",
-            "Look at \"pgraft status\".", error.GetBaseException().Message),
+            "Look at \"pgraft status\".", error.GetBaseException().Message)
+        {
+            // The server's last message is lost if it has closed the socket before a request.
+            IsEndOfSession = error.InnerException is IOException,
+        },
         UnauthorizedAccessException or IOException { HResult: AccessDenied } => new(
             ExitCode.Failed, error.Message,
             "Run pgraft as root or as the server's user, who needs that access in both cases."),
@@ -59,6 +67,7 @@ internal sealed class CommandException(
                 ended.MessageText)
             {
                 SqlState = ended.SqlState,
+                IsEndOfSession = true,
             }
             : From(error);
 

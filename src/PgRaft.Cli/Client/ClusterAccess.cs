@@ -168,11 +168,12 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
     /// <summary>Asks questions that change nothing. A primary that loses its permit ends its
     /// sessions, so the questions are asked once more if theirs is lost.</summary>
     /// <param name="ask">It must print no result. It may take an error for an answer.</param>
-    public T Diagnose<T>(Func<Session, T> ask)
+    /// <param name="precedesChange">If so, a host that was left behind is refused.</param>
+    public T Diagnose<T>(Func<Session, T> ask, bool precedesChange = false)
     {
         for (bool isLast = false; ; isLast = true)
         {
-            using var session = Open(isDiagnosis: true);
+            using var session = Open(isDiagnosis: !precedesChange);
             try
             {
                 var answer = ask(session);
@@ -287,7 +288,9 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
         return answer;
     }
 
-    private static Answer Ask(string name, Func<Session> open)
+    // A primary that loses its permit ends its sessions once, and answers the next one. It may be
+    // the only server that still runs.
+    private static Answer Ask(string name, Func<Session> open, bool isRepeated = false)
     {
         Session? session = null;
         try
@@ -303,6 +306,11 @@ internal sealed class ClusterAccess(LocalServer server, Output output)
                 IsOfReplica = session.IsTrue(
                     "strpos(coalesce(current_setting('pgraft.replica_of', true), ''), '=') > 0"),
             };
+        }
+        catch (CommandException e) when (e.IsEndOfSession && !isRepeated)
+        {
+            session?.Dispose();
+            return Ask(name, open, isRepeated: true);
         }
         catch (CommandException e)
         {

@@ -72,6 +72,7 @@ internal sealed class Session : IDisposable
                 ExitCode.Unavailable, $"{server}: {e.GetBaseException().Message}")
             {
                 IsLasting = e is NpgsqlException { IsTransient: false },
+                IsEndOfSession = e is CommandException { IsEndOfSession: true },
             };
         }
     }

@@ -89,10 +89,9 @@ internal sealed class Move(Journal journal, SetupOptions options, Output output)
     // to the old one then ends the outage, and must not wait for a leader.
     private void RequireSpared()
     {
-        using var any = Progress is { IsDone: false, Stage: not Progress.Preparing }
-            ? Cluster.Open()
-            : null;
-        if (any?.ReadHealth().Quorum != false)
+        bool lacksMajority = Progress is { IsDone: false, Stage: not Progress.Preparing }
+            && Cluster.Diagnose(any => any.ReadHealth().Quorum == false, precedesChange: true);
+        if (!lacksMajority)
         {
             Sparing.Require(Cluster, Membership.Member.NodeId, Output);
         }
