@@ -1,4 +1,6 @@
 // A question whose session is ended, as a primary does when it has no permit any more.
+using Npgsql;
+
 namespace PgRaft.Cli.Tests;
 
 [Trait("Category", "slow")]
@@ -46,6 +48,18 @@ public sealed class EndedDiagnosisTests : ProgramTest
         await SetEndsAsync(first, 1, FromAfar("%SELECT worker, quorum FROM%"));
         await second.ExpectAsync(0, "Node 2 is at", "move", "--address", second.Address);
         Assert.Equal("0", await first.SqlAsync(EndsLeft));
+    }
+
+    // A second question to a silent server would double the wait for it.
+    [Fact]
+    public void A_closed_socket_is_the_end_of_a_session_and_silence_is_not()
+    {
+        static bool IsEnd(Exception cause) => CommandException
+            .From(new NpgsqlException("", cause), new Endpoint("db1", 5432)).IsEndOfSession;
+
+        Assert.True(IsEnd(new EndOfStreamException()));
+        Assert.True(IsEnd(new IOException("Broken pipe")));
+        Assert.False(IsEnd(new TimeoutException()));
     }
 
     // The primary's own background jobs read the same view, through its local socket.
