@@ -41,7 +41,7 @@ public sealed class AdoptTests : AdoptionTest
             await writer.AssertNothingLostAsync(site);
             Assert.Equal("on|on|off|t", await site.SqlAsync(Security));
             Assert.False(Path.Exists($"{site.Root}/votes") || Path.Exists($"{site.Data}/pgraft"));
-            Assert.DoesNotContain("standby (clone)", File.ReadAllText($"{site.Root}/log"));
+            AssertNotCopiedNeedlessly(site);
         }
 
         await first.AwaitHealthyAsync();
@@ -75,5 +75,14 @@ public sealed class AdoptTests : AdoptionTest
         Assert.Equal(File.ReadAllText(secret), File.ReadAllText($"{sites[2].Home}/secret"));
         await AwaitSqlAsync(sites[1], "SELECT sum(i) FROM t", "3");
         await sites[0].AwaitHealthyAsync();
+    }
+
+    // A former primary may need a rewind, which node 3 refuses as long as its votes are inside its
+    // data directory. That is the only reason for a copy.
+    private static void AssertNotCopiedNeedlessly(Site site)
+    {
+        string log = File.ReadAllText($"{site.Root}/log");
+        Assert.True(
+            !log.Contains("standby (clone)") || log.Contains("pgraft_refuses_pg_rewind"), log);
     }
 }
