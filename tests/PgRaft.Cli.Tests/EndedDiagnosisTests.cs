@@ -33,8 +33,7 @@ public sealed class EndedDiagnosisTests : ProgramTest
     {
         var (first, invitation) = await NewClusterAsync();
         var second = await JoinAsync(invitation);
-        var witness = await NewSiteAsync();
-        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        await AddWitnessAsync(invitation);
         await first.AwaitHealthyAsync();
         await second.CutAsync("setup.jsonStarting", ["move", "--address", "127.0.0.22"]);
 

@@ -150,13 +150,6 @@ public sealed class FollowTests : BackupTest
         return (sites, invitation);
     }
 
-    private async Task<Site> AddWitnessAsync(JsonNode invitation)
-    {
-        var witness = await NewSiteAsync();
-        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
-        return witness;
-    }
-
     private async Task<TestPooler> AddPoolerAsync(JsonNode invitation)
     {
         var pooler = await TestPooler.CreateAsync();

@@ -62,6 +62,13 @@ public abstract class ProgramTest : IAsyncDisposable
         return site;
     }
 
+    private protected async Task<Site> AddWitnessAsync(JsonNode invitation)
+    {
+        var witness = await NewSiteAsync();
+        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        return witness;
+    }
+
     private static async Task<Site> NewSiteOnDiskAsync()
     {
         var (disk, reason) = await LoopDisk.TryCreateAsync(1024, prefersXfs: false);

@@ -90,8 +90,7 @@ public sealed class WitnessTests : ProgramTest
         var (first, invitation) = await NewClusterAsync();
         await first.ExpectAsync(0, "in force", "config", "set", "pgraft.batch_size=50");
         await JoinAsync(invitation);
-        var witness = await NewSiteAsync();
-        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        var witness = await AddWitnessAsync(invitation);
         await first.SqlAsync("SELECT pgraft_transfer_leadership(3)");
         await first.SqlAsync("SELECT pgraft_kv_put('k', i::text) FROM generate_series(1, 20) i");
 
@@ -136,8 +135,7 @@ public sealed class WitnessTests : ProgramTest
     {
         var (_, invitation) = await NewClusterAsync();
         await JoinAsync(invitation);
-        var witness = await NewSiteAsync();
-        await witness.ExpectAsync(0, "has joined", [.. witness.Join(invitation), "--witness"]);
+        var witness = await AddWitnessAsync(invitation);
         await IdlesSmallAsync(witness);
 
         // The length of the measurement; nothing is waited for.
