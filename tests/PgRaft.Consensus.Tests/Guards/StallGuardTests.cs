@@ -380,8 +380,7 @@ public sealed class StallGuardTests
     [Fact]
     public async Task A_member_that_was_away_counts_in_the_next_term()
     {
-        await using var cluster = await TestCluster.FoundAsync(
-            2, electionTimeout: TestCluster.ElectionTimeoutMs);
+        await using var cluster = await TestCluster.FoundAsync(2);
         var (leader, followers) = await cluster.RolesAsync();
         long term = leader.Node.Status.Term;
         await followers[0].StopAsync();
