@@ -77,6 +77,40 @@ public sealed class AdoptTests : AdoptionTest
         await sites[0].AwaitHealthyAsync();
     }
 
+    // These are the steps of "Disks" in the manual's page on hosts.
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task A_member_whose_votes_were_moved_out_is_rewound_and_then_adopted()
+    {
+        var sites = await NewHandMadeClusterAsync();
+        var third = sites[2];
+        await third.PgCtlAsync("stop");
+        Directory.Move($"{third.Data}/pgraft", $"{third.Root}/votes");
+        File.AppendAllText(
+            $"{third.Data}/postgresql.conf", $"pgraft.data_dir = '{third.Root}/votes'\n");
+        await third.PgCtlAsync("start");
+        await third.AwaitHealthyAsync();
+
+        await third.ExpectAsync(0, "Node 3 is the primary", "switchover", "--to", "3");
+        await third.AwaitHealthyAsync();
+        await third.CrashAsync();
+        await AwaitSqlAsync(
+            sites[0], "SELECT count(*) FROM pgraft.cluster WHERE role = 'primary' AND node_id < 3",
+            "1");
+        await third.PgCtlAsync("start");
+        await third.AwaitHealthyAsync();
+        Assert.Contains("a standby (rewind)", File.ReadAllText($"{third.Root}/log"));
+
+        await third.ExpectAsync(0, "Node 3 is the primary", "switchover", "--to", "3");
+        await third.AwaitHealthyAsync();
+        string[] adopt = AdoptCommand(await third.JsonAsync("adopt"));
+        await sites[0].ExpectAsync(0, "Still to adopt", adopt);
+        await sites[1].ExpectAsync(0, "all members now require", adopt);
+        await third.AwaitHealthyAsync();
+        Assert.All(sites, site => Assert.DoesNotContain(
+            "standby (clone)", File.ReadAllText($"{site.Root}/log")));
+    }
+
     // A former primary may need a rewind, which node 3 refuses as long as its votes are inside its
     // data directory. That is the only reason for a copy.
     private static void AssertNotCopiedNeedlessly(Site site)
