@@ -140,4 +140,30 @@ public sealed class RecoverTests : ProgramTest
         // The failover ends all sessions on this host, so its answer has to come from another.
         await second.ExpectAsync(0, "is the primary", "failover");
     }
+
+    // The way back of a move needs no majority, but it is only for a member.
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task A_member_that_was_removed_during_its_move_is_not_moved_back()
+    {
+        var (first, invitation) = await NewClusterAsync();
+        var (second, third) = (await JoinAsync(invitation), await JoinAsync(invitation));
+        await first.AwaitHealthyAsync();
+        await second.CutAsync("setup.jsonChanging", ["move", "--address", "127.0.0.22"]);
+        await second.PgCtlAsync("start");
+        await Poll.UntilAsync(
+            "it knows the primary",
+            () => second.TrySqlAsync("SELECT node_id FROM pgraft.cluster WHERE role = 'primary'"),
+            primary => primary == "1");
+        await first.AwaitAsync(0, "remove --here", "remove", "2");
+        await Poll.UntilAsync(
+            "it knows of its removal",
+            () => second.SqlAsync("SELECT worker FROM pgraft.health"), state => state == "REMOVED");
+
+        // Only this host's own server can tell the command now.
+        await Task.WhenAll(first.CrashAsync(), third.CrashAsync());
+        var before = (second.Pid, second.Configuration());
+        await second.ExpectAsync(3, "it was removed", "move", "--address", second.Address);
+        Assert.Equal(before, (second.Pid, second.Configuration()));
+    }
 }
