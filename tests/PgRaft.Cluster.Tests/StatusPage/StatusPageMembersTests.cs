@@ -127,8 +127,11 @@ public sealed class StatusPageMembersTests : StatusPageTest
                 "pgraft.cluster_id|warning|pending restart", StringComparison.Ordinal));
     }
 
+    // The first answer of the farthest node takes three round trips, or 4.8 s. So a call has the
+    // time that the manual gives to distant members, and not the default of 5 s.
     private static void Patient(TestServer server)
     {
+        server.Settings["pgraft.request_timeout"] = "15000";
         server.Settings["pgraft.election_timeout"] = "3000";
         server.Settings["pgraft.heartbeat_interval"] = "200";
     }
